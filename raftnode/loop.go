@@ -225,6 +225,7 @@ func (l *loop) tick() {
 		l.state.hadLeaderAt = l.time.now()
 	}
 	notify(l.components, tickObserver.tick)
+	// Only the loop may step a message, so this is not part of the component's tick.
 	if m := l.incoming.takeDeferred(); m != nil {
 		l.step(m, l.time.now())
 	}

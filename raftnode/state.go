@@ -48,13 +48,14 @@ func (t *timing) heartbeatDue(ticks *int) bool {
 // Propose a control entry on the leader. Every other call belongs to one owner, which keeps state that depends on it:
 //
 //	Ready, ReportUnreachable             the loop
-//	Step                                 the loop, which vets messages first; proposer, for client proposals
+//	Step                                 the loop, which vets messages first; proposer, for client proposals;
+//	                                     lostTail, for a heartbeat of its own making
 //	Tick, Campaign                       elections, because this node may have to abstain
 //	ReadIndex                            reads, which counts the rounds and renews the lease
 //	TransferLeader                       leaderTransfer, which revokes the lease first
 //	ProposeConfChange, ApplyConfChange   memberChanges, which allows one change at a time
 //	ReportSnapshot                       logRetention, which keeps the log for the receiver
-//	ForgetLeader                         leaderTrust, and lostTail after it has stepped a heartbeat of its own making
+//	ForgetLeader                         leaderTrust and lostTail
 //
 // The effects of a call reach the fields below only when the loop handles the next Ready. Nobody calls Advance, which
 // AsyncStorageWrites replaces with messages.

@@ -12,7 +12,7 @@ type archiveStatus struct {
 	LagMS        int64                 `json:"lag_ms"`
 	PendingBytes int64                 `json:"pending_bytes"`
 	BaseIndex    uint64                `json:"base_index"`
-	BaseAtMS     int64                 `json:"base_at_ms"` // Unix time; 0: no base backup yet
+	BaseAtMS     int64                 `json:"base_at_ms"` // Unix time; 0: no base snapshot yet
 
 	Bytes        int64  `json:"bytes"`
 	Objects      int64  `json:"objects"`

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/archive"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/command"
 	"redoubt/internal/system/await"
@@ -21,8 +22,8 @@ import (
 )
 
 const (
-	// lostBytesMax limits how much of the lost log a halted node reads.
-	lostBytesMax = 16 << 20
+	// lostBytesMax limits how much of the lost log a halted node reads. It must suit the smallest node.
+	lostBytesMax = 4 << 20
 	// lostNamesMax is how many command names a halt message lists.
 	lostNamesMax = 10
 )
@@ -30,45 +31,56 @@ const (
 // explainHalts adds the lost commands to the message of each halt. Any logged command counts as a write, even if it
 // changed no key, so only their names tell the operator whether the loss matters.
 func (n *Node) explainHalts(ctx context.Context) {
-	var last *history.Halt
+	var explained *history.Halt
+	var backoff await.Backoff
 	for range await.Every(ctx, time.Second) {
-		if halt := n.group.Halt(); halt != nil && !history.SameLosses(halt, last) {
-			last = halt
-			explained := *halt
-			explained.Commands = n.describeLostCommands(ctx, halt)
-			n.group.ExplainHalt(explained)
+		current := n.group.Halt()
+		if current == nil || history.SameLosses(current, explained) {
+			continue
 		}
+		halt := *current
+		var err error
+		halt.Commands, err = n.describeLostCommands(ctx, current)
+		n.group.ExplainHalt(halt)
+		if err == nil || archive.IsLoss(err) || errors.Is(err, archive.ErrIdentity) { // another attempt would not help
+			explained = current
+			backoff = await.Backoff{}
+			continue
+		}
+		n.cfg.Logger.Warn("failed to read the lost commands", zap.Error(err))
+		await.Sleep(ctx, backoff.Next(time.Second, time.Minute))
 	}
 }
 
 // describeLostCommands reads the lost commands from this node's log if it is the witness, or else from the archive. It
-// returns "" if neither has them.
-func (n *Node) describeLostCommands(ctx context.Context, halt *history.Halt) string {
+// describes as many as it could read, even if it returns an error.
+func (n *Node) describeLostCommands(ctx context.Context, halt *history.Halt) (_ string, err error) {
 	isWitness := halt.Member.Node != n.id.NodeID
 	i := slices.IndexFunc(halt.Losses, func(l history.Loss) bool { return isWitness || l.Holder.Node == 0 })
 	if i < 0 {
-		return ""
+		return "", nil
 	}
 	loss := halt.Losses[i]
 	first, last := loss.Shared.Index+1, loss.LastWrite.Index
 	tally := commandTally{table: n.table, counts: map[string]int{}}
-	var err error
 	if isWitness {
 		err = n.tallyLog(&tally, first, last)
 	} else {
 		err = n.tallyArchive(ctx, &tally, first, last)
 	}
-	if err != nil {
-		n.cfg.Logger.Warn("failed to read the lost commands", zap.Stringer("holder", loss.Holder), zap.Error(err))
-	}
 	hasMore := func(l history.Loss) bool { return l.Fork != loss.Fork || l.LastWrite.Index > last }
-	if len(tally.counts) > 0 && (tally.last < last || slices.ContainsFunc(halt.Losses, hasMore)) {
-		return "at least " + tally.String()
+	if len(tally.counts) > 0 && (first+tally.entries <= last || slices.ContainsFunc(halt.Losses, hasMore)) {
+		return "at least " + tally.String(), err
 	}
-	return tally.String()
+	return tally.String(), err
 }
 
 func (n *Node) tallyLog(tally *commandTally, first, last uint64) error {
+	oldest, _ := n.log.FirstIndex() // never fails
+	first = max(first, oldest)
+	if first > last {
+		return nil
+	}
 	entries, err := n.log.Entries(first, last+1, lostBytesMax)
 	return errors.Join(err, tally.add(entries))
 }
@@ -78,8 +90,22 @@ func (n *Node) tallyArchive(ctx context.Context, tally *commandTally, first, las
 	if err != nil {
 		return err
 	}
+	// Read downloads ahead of its caller, so the range itself must be limited.
+	var size int64
+	for _, s := range h.Segments {
+		if s.Last >= first {
+			size += s.Bytes
+		}
+		if size > lostBytesMax {
+			last = min(last, s.First-1)
+			break
+		}
+	}
+	if first > last {
+		return nil
+	}
 	for chunk, err := range h.Read(ctx, first, last) {
-		if err := errors.Join(err, tally.add(chunk.Entries)); err != nil || tally.bytes >= lostBytesMax {
+		if err := errors.Join(err, tally.add(chunk.Entries)); err != nil {
 			return err
 		}
 	}
@@ -88,10 +114,9 @@ func (n *Node) tallyArchive(ctx context.Context, tally *commandTally, first, las
 
 // commandTally counts the commands in consecutive log entries, except for upkeep.
 type commandTally struct {
-	table  *command.Table
-	counts map[string]int // by name
-	bytes  int
-	last   uint64 // the index of the last entry that was counted
+	table   *command.Table
+	counts  map[string]int // by name
+	entries uint64
 }
 
 func (t *commandTally) add(entries []*pb.Entry) error {
@@ -105,8 +130,7 @@ func (t *commandTally) add(entries []*pb.Entry) error {
 		if err != nil {
 			return fmt.Errorf("log entry %d: %w", e.GetIndex(), err)
 		}
-		t.bytes += len(e.GetData())
-		t.last = e.GetIndex()
+		t.entries++
 	}
 	return nil
 }
@@ -114,8 +138,8 @@ func (t *commandTally) add(entries []*pb.Entry) error {
 func (t *commandTally) count(logged fsm.Call) error {
 	for c := range t.table.ClientCalls(logged) {
 		name := strings.ToUpper(string(c.Args[0]))
-		if name == "REMEMBERSCRIPT" { // all that is logged of a script that wrote nothing
-			name = "read-only EVAL"
+		if name == "REMEMBERSCRIPT" { // all that is logged of a script that writes nothing, however often it runs
+			name = "new read-only script"
 		}
 		t.counts[name]++
 	}

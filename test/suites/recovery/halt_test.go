@@ -372,7 +372,7 @@ func TestHaltReportsUnsyncedWrites(t *testing.T) {
 }
 
 func TestHaltCountsTheLostCommands(t *testing.T) {
-	const want = "The lost commands are: 2 INCR, 1 SET, 1 read-only EVAL."
+	const want = "The lost commands are: 2 INCR, 1 SET, 1 new read-only script."
 	meanwhile := func(c *nodetest.Cluster) {
 		c.Leader().MustDo("EVAL", "return 1", "0")
 		c.Leader().MustDo("incr", "n")
