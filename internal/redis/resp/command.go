@@ -12,23 +12,24 @@ func AppendCommand[S string | []byte](dst []byte, name S, args ...[]byte) []byte
 	return dst
 }
 
-// WriteCommand is like AppendCommand, but keeps buf to about PartBytes. An argument that does not fit is not copied: it
-// is written to w, after the bytes that precede it. WriteCommand returns the bytes that the caller has yet to write.
+// WriteCommand is like AppendCommand, but flushes buf to w whenever it would exceed PartBytes. A longer argument is
+// written without being copied. WriteCommand returns the bytes that the caller has yet to write.
 func WriteCommand(w io.Writer, buf []byte, command [][]byte) ([]byte, error) {
 	buf = appendNumber(buf, '*', int64(len(command)))
 	for _, arg := range command {
-		if len(buf)+len(arg) <= PartBytes {
-			buf = appendString(buf, '$', arg)
-			continue
-		}
 		buf = appendNumber(buf, '$', int64(len(arg)))
-		if _, err := w.Write(buf); err != nil {
+		if len(buf)+len(arg) > PartBytes {
+			if _, err := w.Write(buf); err != nil {
+				return nil, err
+			}
+			buf = buf[:0]
+		}
+		if len(arg) <= PartBytes {
+			buf = append(buf, arg...)
+		} else if _, err := w.Write(arg); err != nil {
 			return nil, err
 		}
-		if _, err := w.Write(arg); err != nil {
-			return nil, err
-		}
-		buf = append(buf[:0], crlf...)
+		buf = append(buf, crlf...)
 	}
 	return buf, nil
 }
