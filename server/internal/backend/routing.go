@@ -73,7 +73,7 @@ func (r routing) Begin(e *commands.Entry, db int, args [][]byte) {
 
 func (r routing) Joins(e *commands.Entry, db int, args [][]byte) bool {
 	v := r.batch.View
-	if v == nil || e.Routed { // without a view, sharding has just ended
+	if v == nil || e.Routed { // without a view, sharding has just ended; for Routed, see needsHandler
 		return false
 	}
 	scope, slot := callOf(e, db, args).Scope(v.Map.Placement)
