@@ -33,11 +33,11 @@ const (
 
 // A link replicates from one master of the source.
 //
-// After connect has performed the PSYNC handshake, three loops run until one of them fails:
+// After connect has performed the PSYNC handshake, three loops run until one of the first two fails:
 //
 //   - run reads the RDB file, if the master sends one, and then the command stream, and logs both in batches.
-//   - keepAlive acknowledges the logged offset, so that the master keeps the connection while the cluster is stalled.
 //   - monitor measures the lag, and checks that a Redis Cluster master still has its slots.
+//   - A keepalive calls acknowledge, so that the master keeps the connection while the cluster is stalled.
 //
 // A master answers no commands on a replication connection, so queries use a second one.
 type link struct {
@@ -175,14 +175,6 @@ func (l *link) receive(out *batcher) error {
 		return err
 	}
 	return l.receiveCommands(out)
-}
-
-// keepAlive acknowledges regularly until ctx ends.
-func (l *link) keepAlive(ctx context.Context) error {
-	for sleep(ctx, reportInterval) {
-		l.acknowledge()
-	}
-	return nil
 }
 
 // acknowledge tells the master the offset that is durable in the cluster, so that the master's WAIT counts the cluster

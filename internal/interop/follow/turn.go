@@ -191,7 +191,7 @@ func (t *turn) follow(ctx context.Context, before *following.Following) error {
 		t.masterIDs = append(t.masterIDs, l.master.ID)
 		running.Go(func() error { return l.annotate(l.run(runCtx)) })
 		running.Go(func() error { return l.annotate(l.monitor(runCtx)) })
-		running.Go(func() error { return l.keepAlive(runCtx) })
+		await.Keepalive(runCtx, reportInterval, l.acknowledge)
 	}
 	return running.Wait()
 }
