@@ -321,7 +321,7 @@ func (n *Node) doWithoutKeys(ctx context.Context, spec *command.Spec, args [][]b
 
 func notOfCluster(name string) Reply {
 	return ReplyOf(Error("ERR '" + name +
-		"' is no parameter of the cluster: only those can be used without a connection"))
+		"' is not a cluster-wide parameter: only those can be used without a connection"))
 }
 
 // configGet returns cluster-wide settings. All other settings belong to package server.

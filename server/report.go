@@ -113,7 +113,7 @@ type MemberReport struct {
 }
 
 // Figures holds a server's gauges and counters; see Statistics for per-command ones. Counters start at 0. CONFIG
-// RESETSTAT resets those that Redis also reports in INFO.
+// RESETSTAT resets those that Redis also reports in INFO. For the fields, run "go doc metric.ServerFigures".
 type Figures = metric.ServerFigures
 
 // Figures returns the current metrics. It does not wait for other nodes.

@@ -74,7 +74,7 @@ func checkPage(r *http.Request, reply *http.Response) error {
 		reply.StatusCode = http.StatusFailedDependency
 	case !isListing || leadsTo(page, r.URL.Query().Get("continuation-token")):
 		reply.StatusCode = http.StatusFailedDependency
-		page = []byte("<Error><Code>NoListing</Code><Message>the reply of the storage is no listing</Message></Error>")
+		page = []byte("<Error><Code>NoListing</Code><Message>the response is not a listing</Message></Error>")
 	default:
 		noteProgress(r.Context())
 	}

@@ -1,5 +1,6 @@
 // Package metric declares all of a node's metrics. The Prometheus endpoint, the matching INFO fields, CONFIG RESETSTAT
-// and docs/reference/metrics.md derive from the declarations.
+// and docs/reference/metrics.md derive from the declarations. Only INFO's lines per command, error and database, which
+// have Redis's own formats, are written by hand.
 //
 // # Adding a metric
 //

@@ -58,7 +58,7 @@ func (c *converter) parse(file, place string, text []byte) error {
 		switch {
 		case p.Name == "" || p.Plain == "" && !isKnown(p.Name): // it may be a password
 			l.Setting = "?"
-			l.blocks("this is no setting")
+			l.blocks("this is not a setting")
 		case p.Fault != "" && isKnown(p.Name):
 			l.blocks(p.Fault)
 		case isSingle[p.Name] && len(p.Words) != 1:

@@ -121,7 +121,7 @@ func (c *converter) definedUsers() (users []user) {
 		switch words := strings.Fields(text); {
 		case len(words) == 0 || words[0][0] == '#':
 		case len(words) < 2 || words[0] != "user":
-			l.blocks(fmt.Sprintf("its line %d is no user", i+1))
+			l.blocks(fmt.Sprintf("its line %d does not define a user", i+1))
 		default:
 			users = append(users, user{l, words[1], words[2:]})
 		}

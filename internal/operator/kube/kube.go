@@ -33,7 +33,7 @@ func InPod(accountDir string, timeout time.Duration) (*Client, error) {
 	port := os.Getenv("KUBERNETES_SERVICE_PORT")
 	if host == "" || port == "" {
 		return nil,
-			errors.New("this is no pod of Kubernetes: KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set")
+			errors.New("not running in a Kubernetes pod: KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set")
 	}
 	account := map[string]string{}
 	for _, name := range []string{"token", "namespace", "ca.crt"} {

@@ -54,7 +54,7 @@ func decode(file []byte) (string, error) {
 		return "", err
 	}
 	if strings.Contains(string(text), "\x00") {
-		return "", errors.New("this is no text, or UTF-16 without a byte-order mark: save it as UTF-8")
+		return "", errors.New("this is binary data, or UTF-16 without a byte-order mark: save it as UTF-8")
 	}
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), nil
 }

@@ -47,7 +47,7 @@ func Duration(value string) (string, error) {
 func MustDuration(checked string) time.Duration {
 	d, err := time.ParseDuration(checked)
 	if err != nil {
-		panic("server: a checked parameter is no duration: " + checked)
+		panic("server: a checked parameter is not a duration: " + checked)
 	}
 	return d
 }
@@ -91,7 +91,7 @@ func inRange(n, low, high int64) (string, error) {
 func MustInt(checked string) int64 {
 	n, err := strconv.ParseInt(checked, 10, 64)
 	if err != nil {
-		panic("server: a checked parameter is no integer: " + checked)
+		panic("server: a checked parameter is not an integer: " + checked)
 	}
 	return n
 }

@@ -119,7 +119,7 @@ func TestDo(t *testing.T) {
 		{[]any{"CONFIG", "SET", "notify-keyspace-events", "KEA"}, "OK"},
 		{[]any{"CONFIG", "GET", "notify-keyspace-events"}, "[notify-keyspace-events AKE]"},
 		{[]any{"CONFIG", "SET", "port", "1"},
-			"(error) ERR 'port' is no parameter of the cluster: only those can be used without a connection"},
+			"(error) ERR 'port' is not a cluster-wide parameter: only those can be used without a connection"},
 		{[]any{"EVAL", "return redis.call('INCR', KEYS[1])", 1, "n"}, "1"},
 		{[]any{"COMMAND", "GETKEYS", "SET", "k", "v"}, "[k]"},
 		{[]any{"PUBLISH", "c", "m"}, "0"},

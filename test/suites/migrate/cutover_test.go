@@ -25,7 +25,7 @@ import (
 
 const (
 	noneMissing = "none of its writes is missing"
-	goesOn      = "The cluster goes on following"
+	goesOn      = "The cluster is still following"
 )
 
 // fence applies the settings with which the guide fences each server of the source.

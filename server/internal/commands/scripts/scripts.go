@@ -91,7 +91,7 @@ func (f *Family) kill(c Client, args [][]byte) resp.Reply {
 }
 
 var (
-	errNoDebugger = resp.NewError("ERR there is no debugger of scripts")
+	errNoDebugger = resp.NewError("ERR the script debugger is not supported")
 	// ErrNotDebugged rejects the scripts of a client that has asked for the debugger.
 	ErrNotDebugged = resp.NewError("ERR the script was not run, since SCRIPT DEBUG asked for a debugger, which " +
 		"there is not: SCRIPT DEBUG NO, and scripts run without it")

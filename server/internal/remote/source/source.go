@@ -133,7 +133,7 @@ func (s *Source) End(ctx context.Context, force bool, execute func(fsm.Call) res
 	case len(f.Copy.Masters) > 0:
 		goal, risk = s.Follower.CatchUp(ctx)
 		if risk != nil && !force {
-			return syntax.Errorf("REPLICAOF NO ONE: %s. The cluster goes on following. REPLICAOF NO ONE "+
+			return syntax.Errorf("REPLICAOF NO ONE: %s. The cluster is still following. REPLICAOF NO ONE "+
 				"FORCE cuts over in any case, and may lose writes", following.Printable(risk.Error()))
 		}
 	}
