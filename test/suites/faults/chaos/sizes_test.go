@@ -94,6 +94,10 @@ func (c *cluster) resize(n *node) {
 		chosen.BlockCache = 1
 		chosen.WriteBuffer = cmp.Or(chosen.WriteBuffer, 8*kb)
 		chosen.StateMemTable = 128 * kb
+		if chosen.ReplyPart != 0 {
+			// Each part of a reply seeks to its position again, so tiny parts would exceed the calm latency limit.
+			chosen.ReplyPart = 2 * kb
+		}
 		scenario.DiskOf(n.Process).SlowReads(c.sizer.readTime)
 	}
 	n.drafts = chosen.Draft != 0
