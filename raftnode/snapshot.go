@@ -131,7 +131,7 @@ func (s *snapshotter) makeIfDue() bool {
 	if s.logSinceSnapshot.Load() < s.logBytes {
 		return false
 	}
-	if _, err := s.create(); err != nil {
+	if _, err := s.create(); err != nil && !errors.Is(err, ErrClosed) {
 		s.logger.Error("snapshot failed", zap.Error(err))
 	}
 	return true
