@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 var workspaceSeeds = flag.Uint64("workspace-seeds", 12, "how many random logs are applied with and without a workspace")
@@ -22,6 +23,7 @@ var workspaceSeeds = flag.Uint64("workspace-seeds", 12, "how many random logs ar
 // TestWorkspaceChangesNoResult applies random logs on two machines. The second has no workspace, and is also spared
 // the calls of attempts that are undone if the seed is odd. That checks the rollback, which both machines share.
 func TestWorkspaceChangesNoResult(t *testing.T) {
+	tier.E2E(t)
 	met := map[string]bool{}
 	for seed := range *workspaceSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/raftnode"
 	"redoubt/raftnode/internal/batching"
+	"redoubt/test/tier"
 )
 
 // These tests run on a fake clock, which only the network, the disks and the state machines advance. They show what
@@ -57,6 +58,7 @@ func openLoop(t *testing.T, perSecond float64, call func() error) []time.Duratio
 }
 
 func TestLatencyIsNearTheFloor(t *testing.T) {
+	tier.E2E(t)
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		trip, sync time.Duration
@@ -140,6 +142,7 @@ func TestSlowWriterHoldsNobodyBack(t *testing.T) {
 
 // After a burst, neither a lone write nor the notice of its commit waits for a tick.
 func TestWaitsEndWithoutMoreWrites(t *testing.T) {
+	tier.E2E(t)
 	const trip = 100 * time.Microsecond
 	onFakeClock(t, func(t *testing.T) {
 		leader, follower := distantCluster(t, trip, 0, 0)

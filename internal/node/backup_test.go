@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/osenv"
 	"redoubt/snapshot"
+	"redoubt/test/tier"
 )
 
 func (c *trio) raft(node int, words ...string) resp.Reply {
@@ -288,6 +289,7 @@ func TestRecoverUndone(t *testing.T) {
 
 // TestBackupEndsWithoutRoom: a backup that nobody reads keeps no files of a node whose disk runs short.
 func TestBackupEndsWithoutRoom(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	c := startTrio(t)
 	handle, _ := c.begin(0)
@@ -301,6 +303,7 @@ func TestBackupEndsWithoutRoom(t *testing.T) {
 
 // TestBackupSurvivesLowDisk: a backup that is being read ends only when the disk is full.
 func TestBackupSurvivesLowDisk(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	c := startTrio(t)
 	handle, size := c.begin(0)

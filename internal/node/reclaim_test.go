@@ -12,6 +12,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/disk"
+	"redoubt/test/tier"
 )
 
 // stateBytes returns the size on disk of a node's state and its snapshots. Files that they share count once.
@@ -56,6 +57,7 @@ func ignoreMissing(err error) error {
 // files that a snapshot shares, and also works if the node was closed in between, or if a reader keeps
 // the rows for a while.
 func TestDeletedSpaceComesBack(t *testing.T) {
+	tier.E2E(t)
 	if testing.Short() {
 		t.Skip("writes 300 MB")
 	}

@@ -54,6 +54,7 @@ func (p prose) query(depth int) string {
 // TestBestEqualsFullRanking compares short results with the beginning of complete ones, while documents come, grow,
 // shrink and leave.
 func TestBestEqualsFullRanking(t *testing.T) {
+	tier.E2E(t)
 	for seed, fields := range []string{"a TEXT b TEXT", "a TEXT WEIGHT 5 NOSTEM b TEXT WEIGHT 0.3", "b TEXT a TEXT"} {
 		db, p := newDatabase(t), newProse(uint64(seed), 60)
 		db.Halvings = 5

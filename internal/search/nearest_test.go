@@ -161,6 +161,7 @@ func TestShortVectorsHideNoOthers(t *testing.T) {
 
 // TestRecallWithCoarseCodes has neighbours that differ by much less than the steps of their codes.
 func TestRecallWithCoarseCodes(t *testing.T) {
+	tier.E2E(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	line := func() string {
 		x := 1e4 * r.Float64()

@@ -52,6 +52,7 @@ func (db *database) costOfCall(call func()) int64 {
 }
 
 func TestThriftChangesNoExactResult(t *testing.T) {
+	tier.E2E(t)
 	const size = 700
 	db, draw := newMixture(t, "FLAT", size)
 	p := newProse(2, 30)

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/slots"
+	"redoubt/test/tier"
 )
 
 // testHome is the record of a home whose moves take no time. The steps that change the map use no rows.
@@ -87,6 +88,7 @@ func (h *testHome) check() (ranges, spread int) {
 
 // Shards that join together get one range each, in one move each.
 func TestBalanceOfNewShards(t *testing.T) {
+	tier.E2E(t)
 	for _, n := range []int{2, 3, 7, 100, 1000} {
 		h := newTestHome(t)
 		h.add(n - 1)

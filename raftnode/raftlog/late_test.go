@@ -15,6 +15,7 @@ import (
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
 	"redoubt/test/memfs"
+	"redoubt/test/tier"
 )
 
 func openOnBoot(t *testing.T, fs vfs.FS, boot string) *raftlog.Log {
@@ -40,6 +41,7 @@ type lateLog struct {
 // any of the blocks that were not synced. A process that ends loses nothing, and a power failure nothing that was
 // synced, no term and no vote. What remains has no gaps, and the log knows that its end may be missing.
 func TestLateSyncs(t *testing.T) {
+	tier.E2E(t)
 	rng := newRand(t)
 	fs := vfs.NewCrashableMem()
 	boot := 1

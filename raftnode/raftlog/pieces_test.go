@@ -17,6 +17,7 @@ import (
 
 	"redoubt/raftnode/raftlog"
 	"redoubt/test/memfs"
+	"redoubt/test/tier"
 )
 
 // busyLog opens a log that keeps the data of entries in its write-ahead logs.
@@ -143,6 +144,7 @@ func TestRelease(t *testing.T) {
 
 // The power fails before any operation on a file, while files are put aside, overwritten and removed.
 func TestPowerFailsAmongKeptFiles(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	type crash struct {
 		fs           *vfs.MemFS

@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/raftnode"
+	"redoubt/test/tier"
 )
 
 var span = flag.Duration("span", time.Hour, "the time that TestMerging simulates")
@@ -142,6 +143,7 @@ func (c *busyCluster) wantWhole() (hashes int) {
 
 // TestMerging counts the objects of a cluster with snapshots, restarts and changes of the leader.
 func TestMerging(t *testing.T) {
+	tier.E2E(t)
 	c := newBusyCluster(t, func(*Config) {})
 	c.valueBytes = 100
 	for i := range int(*span / (3 * time.Minute)) {

@@ -3,9 +3,12 @@ package start
 import (
 	"slices"
 	"testing"
+
+	"redoubt/test/tier"
 )
 
 func TestRestoreOverForAllInputs(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	seen := map[Action]int{}
 	for founder := range uint64(3) {

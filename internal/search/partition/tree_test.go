@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/datatype/btree"
 	"redoubt/internal/search/vector"
 	"redoubt/test/memstore"
+	"redoubt/test/tier"
 )
 
 func newStorage(t *testing.T, metric vector.Metric) Storage {
@@ -79,6 +80,7 @@ func driftingVector(r *rand.Rand, space vector.Space, number uint64) []float64 {
 // TestGrowthAndDecay fills a tree to three levels and empties it. It also pins the stored bytes and the cost, which
 // make arm compares on another CPU.
 func TestGrowthAndDecay(t *testing.T) {
+	tier.E2E(t)
 	sum := sha256.New()
 	for _, metric := range []vector.Metric{vector.L2, vector.Cosine, vector.IP} {
 		r := rand.New(rand.NewPCG(1, 2))

@@ -9,6 +9,7 @@ import (
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/internal/history"
+	"redoubt/test/tier"
 )
 
 func live(r *shard.Record) Standing {
@@ -46,6 +47,7 @@ func resumed(s Standing, result Result) Standing {
 
 // TestReconcileAnyMoments stops a history at any step, and replaces any shards by their states at any earlier steps.
 func TestReconcileAnyMoments(t *testing.T) {
+	tier.E2E(t)
 	var lacking, taken int
 	for seed := range uint64(800) {
 		rng := rand.New(rand.NewPCG(seed, 0))

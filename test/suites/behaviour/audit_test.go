@@ -72,7 +72,7 @@ func TestAudit(t *testing.T) {
 				t.Errorf("node %d has logged a password", p.ID)
 			}
 		}
-	}, withFlags("--log-format=json"), sampled)
+	}, withFlags("--log-format=json"))
 }
 
 // unaudited has the dangerous commands that only inspect the node, set up a connection, or work on named keys.

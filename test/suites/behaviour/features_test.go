@@ -32,7 +32,7 @@ func TestFeatures(t *testing.T) {
 						d.acrossMove(t, c.run)
 					})
 				}
-			}, sampled, smallMemory)
+			}, smallMemory)
 		})
 	}
 }

@@ -42,7 +42,7 @@ var patterns = []pattern{
 	{name: "client-cache", run: trackedCache, want: outcomes{"current": crowdConsumers}},
 }
 
-func TestPatterns(t *testing.T) { inShapes(t, testPatterns, sampled) }
+func TestPatterns(t *testing.T) { inShapes(t, testPatterns) }
 
 // TestPatternsOnRedis confirms that the expected outcomes are those of Redis.
 func TestPatternsOnRedis(t *testing.T) {

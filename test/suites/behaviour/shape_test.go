@@ -30,8 +30,9 @@ const (
 	shapeRedis shape = "redis" // a real Redis, which is the oracle
 )
 
+// allShapes begins with the shapes whose requests take the most paths, because tier 1 runs only the first ones.
 var allShapes = []shape{
-	shapeSingle, shapeLeader, shapeFollower, shapeSpread, shapeRelayed, shapeSharded, shapeRouted, shapeMoving,
+	shapeSpread, shapeRouted, shapeRelayed, shapeFollower, shapeMoving, shapeSingle, shapeLeader, shapeSharded,
 	shapeHome,
 }
 

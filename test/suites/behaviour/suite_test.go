@@ -46,10 +46,11 @@ func selected(shapes ...shape) shapeOption {
 	return only("not in the selection: use -shapes.all", shapes...)
 }
 
-// sampled limits a test in tier 1 to the shapes that differ most.
-func sampled(p *shapePlan) {
-	if tier.Pick(true, false, false) {
-		selected(shapeSingle, shapeSpread, shapeRelayed, shapeRouted, shapeMoving)(p)
+// keepSample limits a test to the first two of its shapes.
+func (p *shapePlan) keepSample() {
+	left := slices.DeleteFunc(slices.Clone(allShapes), func(s shape) bool { return p.omitted[s] != "" })
+	for _, s := range left[min(2, len(left)):] {
+		p.omitted[s] = "tier 2: needs -tags e2e"
 	}
 }
 
@@ -74,6 +75,9 @@ func inShapes(t *testing.T, body func(t *testing.T, d *deployment), options ...s
 	plan := shapePlan{omitted: map[shape]string{}, run: scenario.Run}
 	for _, apply := range options {
 		apply(&plan)
+	}
+	if tier.Pick(true, false, false) && !*everything {
+		plan.keepSample()
 	}
 	for _, s := range allShapes {
 		t.Run(string(s), func(t *testing.T) {

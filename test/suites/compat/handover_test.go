@@ -25,6 +25,7 @@ var movedRuns = flag.Uint64("moved.runs", tier.Pick[uint64](1, 2, 2), "how many 
 // TestMovedSlots moves slots back and forth between two state machines whose logs have different times, while random
 // calls change the keys. The replies must be those of one machine that has all slots.
 func TestMovedSlots(t *testing.T) {
+	tier.E2E(t)
 	table, err := command.NewTable()
 	if err != nil {
 		t.Fatal(err)

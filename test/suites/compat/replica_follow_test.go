@@ -8,10 +8,12 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/command/following"
 	"redoubt/internal/redis/rdb"
+	"redoubt/test/tier"
 )
 
 // TestReplicasAgreeWhileFollowing is TestReplicasAgree with a cluster that follows a server for most of the log.
 func TestReplicasAgreeWhileFollowing(t *testing.T) {
+	tier.E2E(t)
 	random := readGrammar(t, "random", "replicas")
 	for seed := *replicasFrom; seed < *replicasFrom+max(*replicasRuns/4, 1); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"redoubt"
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
+	"redoubt/test/tier"
 )
 
 // storedLine is a copy of an archive with two bases, each of which is followed by at least two segments.
@@ -110,6 +111,7 @@ func (l storedLine) wantFault(part string) {
 }
 
 func TestArchiveReplay(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	original := storedLine{t, t.TempDir()}
 	original.fill()

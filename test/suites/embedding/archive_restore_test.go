@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt"
+	"redoubt/test/tier"
 )
 
 // archiveOf runs a single node with the commands likeBuiltIn, and returns its archive. The archive has a base before
@@ -124,6 +125,7 @@ func TestArchiveFind(t *testing.T) {
 
 // TestRestoreKeepsTTL: a key is gone once its time has passed, unless the restore lets it keep what it had left.
 func TestRestoreKeepsTTL(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	var deadline time.Time
 	a := archiveOf(t, func(n *redoubt.Node) {

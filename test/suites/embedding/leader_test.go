@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"redoubt"
+	"redoubt/test/tier"
 )
 
 func TestWhileLeader(t *testing.T) {
@@ -64,6 +65,7 @@ func TestWhileLeader(t *testing.T) {
 
 // TestLeaseEndsWork: a leader that is cut off stops its work before another node can lead.
 func TestLeaseEndsWork(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	for _, reads := range []redoubt.Reads{redoubt.ReadsLease, redoubt.ReadsLinearizable} {
 		nodes := cluster(t, 3, func(_ uint64, cfg *redoubt.Config) { cfg.Reads = reads })

@@ -22,6 +22,7 @@ import (
 	"redoubt"
 	"redoubt/server"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 var background = context.Background()
@@ -432,6 +433,7 @@ func TestSubscriptionEnds(t *testing.T) {
 
 // TestSubscriberLosesNodes: a node that is stopped has sent all its messages. Without a leader some may be missing.
 func TestSubscriberLosesNodes(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	nodes := cluster(t, 3, nil)
 	eventually(t, "nodes say farewell", func() bool {
@@ -666,6 +668,7 @@ func TestOtherCommandsAreRefused(t *testing.T) {
 
 // TestRollingUpgrade replaces the program of one node after the other by one with a new command.
 func TestRollingUpgrade(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	configs := configure(t, 3)
 	old, newer := []redoubt.Command{put("OWN", 2, 0)}, []redoubt.Command{put("OWN", 2, 0), put("LATER", 2, 1)}

@@ -15,6 +15,7 @@ import (
 
 	"redoubt"
 	"redoubt/server"
+	"redoubt/test/tier"
 )
 
 func TestContextEndsTheWaitForFounders(t *testing.T) {
@@ -78,6 +79,7 @@ func TestInstallationsGetDifferentIDs(t *testing.T) {
 // TestLateFounderOpensBeforeThereIsALeader opens the nodes in turn, so no majority can form while the late founder
 // waits.
 func TestLateFounderOpensBeforeThereIsALeader(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	configs := configure(t, 3)
 	for i := range configs {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt"
+	"redoubt/test/tier"
 )
 
 // TestTxEnds: a Tx that a command has kept, or handed to a goroutine, can't be used after the command has
@@ -143,6 +144,7 @@ func TestBackup(t *testing.T) {
 // TestNewCommandsAreNotEnabledAtOnce: a new cluster refuses a command with Added until it knows that all nodes
 // have it.
 func TestNewCommandsAreNotEnabledAtOnce(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	var n *redoubt.Node
 	for _, cfg := range configure(t, 3)[:2] { // the third founder never starts

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package recovery_test
 
 import (
@@ -108,7 +110,6 @@ func restoreCluster(t *testing.T, c harness.Nodes, backup string) harness.Nodes 
 func TestBackupUnderLoad(t *testing.T) { scenario.Run(t, testBackupUnderLoad) }
 
 func TestBackupOfProcessUnderLoad(t *testing.T) {
-	tier.E2E(t)
 	t.Parallel()
 	testBackupUnderLoad(t)
 }

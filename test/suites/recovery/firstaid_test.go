@@ -1,3 +1,5 @@
+//go:build e2e
+
 package recovery_test
 
 import (
@@ -52,7 +54,6 @@ func TestFirstAid(t *testing.T) {
 					scenario.Run(t, check)
 					return
 				}
-				tier.E2E(t)
 				t.Parallel()
 				check(t)
 			})

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package recovery_test tests backups, restores and recovery from divergence, including the procedures in the manual.
 package recovery_test
 

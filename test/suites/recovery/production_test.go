@@ -1,3 +1,5 @@
+//go:build e2e
+
 package recovery_test
 
 import (
@@ -11,7 +13,6 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
-	"redoubt/test/tier"
 )
 
 // productionHosts stands in for systemd. Host N has the settings etcN/redoubt.conf and the data directory dN, and
@@ -130,7 +131,6 @@ func (p production) expectAt(host int, key, want string) {
 
 // TestProduction follows the systemd deployment, TLS, recovery drill and recovery guides.
 func TestProduction(t *testing.T) {
-	tier.E2E(t) // a shell runs the commands
 	t.Parallel()
 	t.Run("plain", func(t *testing.T) { runProduction(t, false) })
 	t.Run("TLS", func(t *testing.T) { runProduction(t, true) })

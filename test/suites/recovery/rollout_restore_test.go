@@ -1,3 +1,5 @@
+//go:build e2e
+
 package recovery_test
 
 import (
@@ -19,7 +21,6 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/partition"
-	"redoubt/test/tier"
 )
 
 // setServer is a Kubernetes API in which every StatefulSet has the same state, except that the second shard is down.
@@ -72,7 +73,6 @@ func directoryWith(t *testing.T, files map[string]string) string {
 }
 
 func TestRolloutRestore(t *testing.T) {
-	tier.E2E(t) // the client of Kubernetes uses real sockets
 	t.Parallel()
 	if !harness.InNamespaces(t) { // the hook looks up the names of pods
 		return

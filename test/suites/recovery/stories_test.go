@@ -1,3 +1,5 @@
+//go:build e2e
+
 package recovery_test
 
 import (
@@ -41,7 +43,6 @@ type story struct {
 
 // newStory starts the shell, and defines the functions that all stories use.
 func newStory(t *testing.T) *story {
-	tier.E2E(t) // a shell starts real processes
 	for _, program := range []string{"bash", "redis-cli"} {
 		nodetest.Tool(t, program)
 	}

@@ -73,6 +73,7 @@ var callForms = []string{"CALL", "CALL&PING", "MULTI;CALL;EXEC", "EVAL return(re
 // second, and compares all that the clients receive. The calls come from the syntax in the command table. A command
 // for which none succeeds fails the test.
 func TestRoutedLikeHome(t *testing.T) {
+	tier.E2E(t)
 	scenario.Simulate(t, func(t *testing.T) {
 		scenario.Network().SeparateWrites()
 		home, routed := startSide(t, 0), startSide(t, 1)
@@ -130,7 +131,7 @@ func compareCommand(t *testing.T, home, routed side, spec *command.Spec, turn in
 		return
 	}
 	for i, mode := range clientModes {
-		for form := range tier.Pick(1, len(callForms), len(callForms)) {
+		for form := range len(callForms) {
 			call := calls[r.IntN(len(calls))]
 			compare(mode, strings.Replace(callForms[(turn+i+form)%len(callForms)], "CALL", call, 1))
 		}

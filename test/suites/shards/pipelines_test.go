@@ -141,6 +141,7 @@ func atShard(shard int) func(*testing.T, ...string) entrance {
 // TestPipelinesShareCommits puts each command between writes, both alone and in transactions. The pipeline must take
 // one entry if the command is not listed as a barrier, and an entry per write if it is.
 func TestPipelinesShareCommits(t *testing.T) {
+	tier.E2E(t)
 	scenario.Simulate(t, func(t *testing.T) {
 		const repeats = 3
 		e := atFollower(t)
@@ -180,6 +181,7 @@ func TestStatefulClientsShareCommits(t *testing.T) {
 // TestScriptsBesideWaiters lets a script call each command of the table on a key that its pipeline has just fed. The
 // blocked client must get its element first, and the script must count as having run once.
 func TestScriptsBesideWaiters(t *testing.T) {
+	tier.E2E(t)
 	const script = "EVAL redis.call('INCR',KEYS[2])redis.pcall(unpack(ARGV)) 2 %s {k}runs %s"
 	scenario.Simulate(t, func(t *testing.T) {
 		calls := generateCalls(t)
@@ -346,6 +348,7 @@ func TestPipelinesFallBack(t *testing.T) {
 // TestPipelinesEqualSingleCalls sends random pipelines to one cluster, and their calls one at a time to another. It
 // compares the replies, the messages, the data and the stream for Redis replicas.
 func TestPipelinesEqualSingleCalls(t *testing.T) {
+	tier.E2E(t)
 	var calls []pipelineCall
 	scenario.Simulate(t, func(t *testing.T) {
 		calls = slices.DeleteFunc(generateCalls(t), func(c pipelineCall) bool { return isAmong(unrepeatable, c.spec) })

@@ -11,6 +11,7 @@ import (
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 func TestTokenRecoversOneShard(t *testing.T) {
@@ -78,6 +79,7 @@ func TestSeparateCopyLeavesShardsAlone(t *testing.T) {
 
 // A shard that was recovered alone after a rewind does not make that rewind look interrupted.
 func TestRepeatedRewindOfShards(t *testing.T) {
+	tier.E2E(t)
 	scenario.Run(t, func(t *testing.T) {
 		c := startFilled(t, "--self-heal", "--archive", t.TempDir())
 		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
@@ -97,6 +99,7 @@ func TestRepeatedRewindOfShards(t *testing.T) {
 
 // The second shard loses its result and is down until the token has expired. A new plan leaves the first one alone.
 func TestInterruptedRewindOfShards(t *testing.T) {
+	tier.E2E(t)
 	scenario.Simulate(t, func(t *testing.T) {
 		c := startFilled(t, "--self-heal", "--archive", t.TempDir())
 		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]

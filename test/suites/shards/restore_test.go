@@ -273,7 +273,10 @@ func awaitArchived(t *testing.T, nodes ...*nodetest.Process) {
 
 // TestRestoreAllShards restores whole clusters at new addresses. The clock of the second shard is an hour behind, so
 // any time selects its newest state.
-func TestRestoreAllShards(t *testing.T) { scenario.Run(t, testRestoreAllShards) }
+func TestRestoreAllShards(t *testing.T) {
+	tier.E2E(t)
+	scenario.Run(t, testRestoreAllShards)
+}
 
 func testRestoreAllShards(t *testing.T) {
 	location, file := filepath.Join(t.TempDir(), "archive"), filepath.Join(t.TempDir(), "backup")

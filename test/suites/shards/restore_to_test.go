@@ -13,6 +13,7 @@ import (
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
+	"redoubt/test/tier"
 )
 
 func awaitAllShipped(t *testing.T, p *nodetest.Process) {
@@ -123,6 +124,7 @@ func testAllShardsRestoreOverData(t *testing.T) {
 
 // A member that was added with --join has no --shard-of to tell it that it is not on the home shard.
 func TestRewindWithJoinedMember(t *testing.T) {
+	tier.E2E(t)
 	scenario.Run(t, func(t *testing.T) {
 		c := startFilled(t, "--self-heal", "--archive", t.TempDir())
 		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
@@ -154,6 +156,7 @@ func TestRewindWithJoinedMember(t *testing.T) {
 
 // The home waits for the writes of another shard. Later that shard is lost, while --overwrite-to is still set.
 func TestShardsOverwriteTogetherAndOnce(t *testing.T) {
+	tier.E2E(t)
 	scenario.Run(t, func(t *testing.T) {
 		archive := filepath.Join(t.TempDir(), "archive")
 		c := startFilled(t, "--self-heal", "--archive", archive)
