@@ -328,6 +328,22 @@ type ReplacedError struct {
 }
 
 func (e *ReplacedError) Error() string {
+	return fmt.Sprintf("node %d is refused by node %d: %s. Another data directory has taken the place of this one, "+
+		"or this one has a history of its own. If node %d runs elsewhere, leave this process stopped. Otherwise "+
+		"check the addresses of the peers, and start the node on its newest data directory, or on an empty one "+
+		"once the others have a leader and you have checked their data. Keep this directory: if they have lost "+
+		"theirs, it may be the last copy",
+		e.NodeID, e.Peer, e.Detail, e.NodeID)
+}
+
+// WipedError reports that this node has come back under its id without its data.
+type WipedError struct {
+	NodeID, Incarnation uint64
+	Peer                uint64 // the node that rejected this one
+	Detail              string
+}
+
+func (e *WipedError) Error() string {
 	return fmt.Sprintf("node %d is refused by node %d: %s. A node that has lost its data directory may have "+
 		"forgotten votes and acknowledged writes, so it must not return under its old id. Put the old directory "+
 		"back; or, if it is gone for good, send RAFT REPLACE %d %016x to another node and start this one again",
