@@ -121,7 +121,8 @@ func ClaimCalls(req *fsm.Request) (claims []fsm.Call) {
 	user := []byte(req.Caller)
 	for _, c := range req.Calls {
 		if IsOnce(c) {
-			session, sequence, acknowledged := c.Args[1], c.Args[2], c.Args[3]
+			session := c.Args[1]
+			sequence, acknowledged := c.Args[2], c.Args[3]
 			args := [][]byte{[]byte(claimCommand), session, sequence, acknowledged, user}
 			claims = append(claims, fsm.Call{Args: args})
 		} else if string(c.Args[0]) == "ACTAS" { // the following calls belong to another user
