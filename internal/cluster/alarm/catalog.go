@@ -71,7 +71,7 @@ func warning(meaning, remedy string) Kind {
 // Catalog describes every kind of alarm.
 var Catalog = map[Name]Kind{
 	Name(health.NodeDown): warning("No member has heard from the node.",
-		"Read its log and restart it. If it is running, check its network. Replace it if its disk is lost."),
+		"Read its log and restart it. Check its network if it is running. Replace it if its disk is lost."),
 	Name(health.Refused): warning("The node answers, but it and its peers do not accept each other's connections.",
 		"Correct the reported problem. Compare the certificates and secrets of the nodes. Their logs have details."),
 	Name(health.Corrupt): critical("The node's state is damaged, or differs from the majority's. It serves no keys.",
