@@ -90,8 +90,7 @@ func (e *keyRequest) chargeMemory(w http.ResponseWriter) (release func()) {
 		mu.Lock()
 		defer mu.Unlock()
 		if past := time.Unix(1, 0); control != nil {
-			_ = control.SetReadDeadline(past)
-			_ = control.SetWriteDeadline(past)
+			_, _ = control.SetReadDeadline(past), control.SetWriteDeadline(past)
 		}
 	})
 	return func() {

@@ -294,8 +294,7 @@ func (p *plan) group(g *aggregate.Group) error {
 	used := slices.Clone(g.Properties)
 	made := slices.Clone(g.Properties)
 	for _, r := range g.Reducers {
-		used = append(used, r.Properties...)
-		made = append(made, r.As)
+		used, made = append(used, r.Properties...), append(made, r.As)
 	}
 	if err := p.need(unknownInGroup, used...); err != nil {
 		return err

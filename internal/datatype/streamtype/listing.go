@@ -26,8 +26,7 @@ type ListedConsumer struct {
 func (s *Value) ListGroups() (all []ListedGroup) {
 	var owners []owner
 	for g := range s.Groups() {
-		owners = append(owners, owner{g.number, len(all)})
-		all = append(all, ListedGroup{Group: g})
+		all, owners = append(all, ListedGroup{Group: g}), append(owners, owner{g.number, len(all)})
 	}
 	s.countEach(consumerKey, owners, func(i int, count int64) { all[i].Consumers = count })
 	s.countEach(pendingKey, owners, func(i int, count int64) { all[i].Pending = count })
@@ -44,8 +43,7 @@ func (g *Group) ListConsumers() (all []ListedConsumer) {
 	prefix := numberedKey(consumerKey, g.number)
 	for name, value := range g.s.withPrefix(prefix, prefix) {
 		c := g.openConsumer(name, value)
-		owners = append(owners, owner{c.number, len(all)})
-		all = append(all, ListedConsumer{Consumer: c})
+		all, owners = append(all, ListedConsumer{Consumer: c}), append(owners, owner{c.number, len(all)})
 	}
 	g.s.countEach(ownKey, owners, func(i int, count int64) { all[i].Pending = count })
 	return all
