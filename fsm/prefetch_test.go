@@ -65,7 +65,8 @@ func TestReadAhead(t *testing.T) {
 			if next%2 == 0 {
 				e.Batches[0].Local = nil // as on a node that did not propose it
 			}
-			entries, requests = append(entries, e), append(requests, req)
+			entries = append(entries, e)
+			requests = append(requests, req)
 			next++
 		}
 		if err := m.Apply(entries); err != nil {

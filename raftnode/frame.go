@@ -14,10 +14,12 @@ import (
 //
 //  1. Give it the next number, and a row in frameHandlers below. Never reuse a number or change a released layout.
 //  2. Write the handler as a method of the component that the frame concerns, and send the frame with peerSet.send.
+//     Most frames are a few numbers (encodeNumbers) that a component sends on its tick.
 //  3. Expect it to be lost: the transport drops frames, and older releases ignore unknown kinds. If the cluster depends
 //     on every member handling it, add a gate (docs/internals/design/versions.md).
 //
-// A component that keeps state per member or per term also implements forget or newTerm: see component.
+// A component that keeps state per member or per term also implements forget or newTerm: see component in assemble.go.
+// spaceMonitor in space.go is a short example of all this. The numbers 10 and 29 are retired.
 const (
 	frameRaft             = 1  // a raft message: see encodeRaft
 	frameForward          = 2  // a follower's proposals: see forward

@@ -119,8 +119,8 @@ func (k *links) logRefusal(id uint64, err *transport.RefusedError) {
 	logger := k.logger.With(zap.Uint64("peer", id), zap.Error(err))
 	switch rejectsPeer := err.Node != k.peers.self; {
 	case rejectsPeer && err.Code == transport.RefusedIncarnation:
-		logger.Warn("peer refused: it has another data directory than before, as after a restore or a failed mount. " +
-			"Keep the directory of this node, which may be the last copy of the data, and check the volume of the peer")
+		logger.Warn("peer refused: its data directory has changed, as after a restore or a failed mount. " +
+			"Keep this node's directory, which may be the last copy of the data, and check the peer's volume")
 	case rejectsPeer:
 		logger.Warn("peer refused")
 	case err.Code == transport.RefusedCluster:
@@ -344,10 +344,10 @@ type WipedError struct {
 }
 
 func (e *WipedError) Error() string {
-	return fmt.Sprintf("node %d is refused by node %d: %s. Its data directory was lost or replaced, so that "+
-		"it may have forgotten votes and acknowledged writes, and must not return under its old id by itself. "+
-		"Put the old directory back; or, if it is gone for good, send RAFT REPLACE %d %016x to another node and "+
-		"start this one again", e.NodeID, e.Peer, e.Detail, e.NodeID, e.Incarnation)
+	return fmt.Sprintf("node %d is refused by node %d: %s. A node that has lost its data directory may have "+
+		"forgotten votes and acknowledged writes, so it must not return under its old id. Put the old directory "+
+		"back; or, if it is gone for good, send RAFT REPLACE %d %016x to another node and start this one again",
+		e.NodeID, e.Peer, e.Detail, e.NodeID, e.Incarnation)
 }
 
 // RemovedError reports that this node was removed from its cluster.
@@ -357,6 +357,6 @@ type RemovedError struct {
 }
 
 func (e *RemovedError) Error() string {
-	return fmt.Sprintf("node %d was removed from the cluster (%s). It can't come back under its old id: to let this "+
-		"machine join again, start it with redoubt.Join on an empty data directory", e.NodeID, e.Detail)
+	return fmt.Sprintf("node %d was removed from the cluster (%s). To add it again under a new id, start it with "+
+		"redoubt.Join on an empty data directory", e.NodeID, e.Detail)
 }

@@ -64,15 +64,16 @@ type eventLoop struct {
 	io     loopIO
 	turn   loopTurn
 
+	taken    []loopEvent     // the events of this round; takeEvents swaps it with posted
 	found    []*attachedConn // the connections with input in this round
 	answered []*attachedConn // the connections whose replies have not been sent yet
 
-	mu      sync.Mutex
-	conns   map[int32]*attachedConn // the attached connections, by number
-	last    int32                   // the last number that was assigned
-	posted  []loopEvent
-	closed  bool // the loop accepts no more sessions
-	taken   []loopEvent
+	mu     sync.Mutex
+	conns  map[int32]*attachedConn // the attached connections, by number
+	last   int32                   // the last number that was assigned
+	posted []loopEvent
+	closed bool // the loop accepts no more sessions
+
 	waiting atomic.Bool // the loop is blocked in the poller, so post has to wake it
 }
 
@@ -85,13 +86,13 @@ type attachedConn struct {
 	detached chan struct{} // hands the session back to its own goroutine
 
 	// The rest belongs to the goroutine of the loop while the session is attached.
-	busy      bool // a request is in flight, or its reply is still unsent
-	readable  bool // more input arrived while busy was set
-	ended     bool // the client has closed its side
-	closed    bool // the server closed the connection while busy was set
-	served    int  // requests since the session was attached
-	replyOwed bool // the session's goroutine has to write the reply
-	large     bool // the last input exceeded connection.SmallBuffer
+	busy          bool // a request is in flight, or its reply is still unsent
+	inputDeferred bool // more input arrived while busy was set
+	ended         bool // the client has closed its side
+	closed        bool // the server closed the connection while busy was set
+	served        int  // requests since the session was attached
+	replyOwed     bool // the session's goroutine has to write the reply
+	large         bool // the last input exceeded connection.SmallBuffer
 }
 
 // loopEvent notifies a loop that a request has progressed, a connection was closed, or a connection.Stream is readable.
@@ -171,7 +172,7 @@ func (l *eventLoop) noteInput(number int32, ended bool) {
 	if c == nil { // just detached
 		return
 	}
-	c.readable = c.busy
+	c.inputDeferred = c.busy // replied reads it once the current request has ended
 	c.ended = c.ended || ended
 	switch {
 	case c.notify != nil:
@@ -284,8 +285,8 @@ func (c *attachedConn) replied() {
 		c.loop.detach(c, nil)
 	case c.notify != nil:
 		s.Conn.Stream().Notify(c.notify)
-	case c.readable || c.ended: // the end of the stream is still to be read, behind the data
-		c.readable = false
+	case c.inputDeferred || c.ended: // the end of the stream is still to be read, behind the data
+		c.inputDeferred = false
 		c.loop.serve(c)
 	}
 }
@@ -308,7 +309,7 @@ func (l *eventLoop) detach(c *attachedConn, rest []byte) {
 	conn.In.Unread(rest)
 	c.input = nil
 	c.busy = false
-	c.readable = false
+	c.inputDeferred = false
 	c.ended = false
 	c.closed = false
 	c.detached <- struct{}{}
@@ -321,7 +322,9 @@ func (l *eventLoop) attach(c *attachedConn) bool {
 		l.mu.Unlock()
 		return false
 	}
-	for l.last++; l.conns[l.last] != nil; l.last++ {
+	l.last++
+	for l.conns[l.last] != nil { // the counter has wrapped around to a number that is still in use
+		l.last++
 	}
 	c.number = l.last
 	l.conns[c.number] = c

@@ -52,7 +52,8 @@ func TestClientsOfAllNodes(t *testing.T) {
 	for i, s := range []*testServer{one, two, one, two} {
 		w := s.dial(t)
 		w.call("CLIENT", "SETNAME", "worker"+string(rune('0'+i)))
-		workers, ids = append(workers, w), append(ids, strings.Trim(w.call("CLIENT", "ID"), ":\r\n"))
+		workers = append(workers, w)
+		ids = append(ids, strings.Trim(w.call("CLIENT", "ID"), ":\r\n"))
 	}
 	if sorted := slices.Sorted(slices.Values(ids)); len(slices.Compact(sorted)) != 4 ||
 		len(ids[3]) >= len("9007199254740992") {

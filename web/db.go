@@ -90,7 +90,8 @@ func (e *keyRequest) chargeMemory(w http.ResponseWriter) (release func()) {
 		mu.Lock()
 		defer mu.Unlock()
 		if past := time.Unix(1, 0); control != nil {
-			_, _ = control.SetReadDeadline(past), control.SetWriteDeadline(past)
+			_ = control.SetReadDeadline(past)
+			_ = control.SetWriteDeadline(past)
 		}
 	})
 	return func() {

@@ -154,7 +154,8 @@ func TestDraftsInPieces(t *testing.T) {
 	members, scores := []string{"SADD", "s"}, []string{"ZADD", "z"}
 	for i := range 25_000 {
 		member := fmt.Sprintf("%090d", i)
-		members, scores = append(members, member), append(scores, fmt.Sprint(i), member)
+		members = append(members, member)
+		scores = append(scores, fmt.Sprint(i), member)
 	}
 	for _, m := range []*machine{inLog, beside} {
 		m.expect("SETVERSION 2", "+OK")

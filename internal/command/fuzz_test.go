@@ -40,7 +40,8 @@ func FuzzExec(f *testing.F) {
 			}
 			replies = append(replies, reply.Append(nil, 3))
 			entry, req := atOnce.entry(args, spec.Flags&ReadOnly != 0)
-			entries, requests = append(entries, entry), append(requests, req)
+			entries = append(entries, entry)
+			requests = append(requests, req)
 			entry, _ = spared.entry(args, spec.Flags&ReadOnly != 0)
 			if reply.IsError() {
 				entry.Batches = nil

@@ -151,7 +151,8 @@ func TestLongStringsAreReadWhileTheyAreSent(t *testing.T) {
 		{"MGET plain plain chunked plain plain plain",
 			"*6\r\n" + bulk(plain) + bulk(plain) + bulk(chunked) + bulk(plain) + bulk(plain) + bulk(plain)},
 	} {
-		req.Calls, want = append(req.Calls, fsm.Call{Args: words(c.line), Read: true}), append(want, c.want)
+		req.Calls = append(req.Calls, fsm.Call{Args: words(c.line), Read: true})
+		want = append(want, c.want)
 	}
 	if _, err := m.fsm.Read(req, m.now); err != nil {
 		t.Fatal(err)

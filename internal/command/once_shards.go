@@ -18,6 +18,9 @@ import (
 //  3. Applying the call checks that the ticket is still valid, and records the reply in the shard's own copy of the
 //     session (findSessionCopy).
 //
+// Copies do not expire. Instead, each shard regularly asks the home shard which sessions have ended, and logs a sweep,
+// which deletes their copies.
+//
 // See docs/internals/design/clients.md#sessions-with-shards.
 
 // sessionCopiesMax leaves room for the copies of sessions that have ended since the last sweep.
@@ -37,8 +40,9 @@ type claimResult struct {
 	floor        uint64 // see fsm.Session
 	acknowledged uint64 // the client's argument, whose place in the call the ticket takes
 
-	// executed is set if the home shard has itself executed the call. Sessions normally travel with their keys' slots,
-	// but widening the placement rule reassigns a deleted key without a slot move.
+	// executed is set if the home shard has itself executed the call. A retry may reach another shard if the call
+	// deleted its key, and the placement rule has since spread that key's prefix over all shards. No slot move has
+	// carried the session along in that case, so the ticket carries the reply.
 	executed bool
 	reply    []byte // the stored reply of that execution; empty if it was not kept
 }
@@ -117,7 +121,9 @@ func ClaimCalls(req *fsm.Request) (claims []fsm.Call) {
 	user := []byte(req.Caller)
 	for _, c := range req.Calls {
 		if IsOnce(c) {
-			args := [][]byte{[]byte(claimCommand), c.Args[1], c.Args[2], c.Args[3], user}
+			session := c.Args[1]
+			sequence, acknowledged := c.Args[2], c.Args[3]
+			args := [][]byte{[]byte(claimCommand), session, sequence, acknowledged, user}
 			claims = append(claims, fsm.Call{Args: args})
 		} else if string(c.Args[0]) == "ACTAS" { // the following calls belong to another user
 			user = c.Args[1]
@@ -150,7 +156,8 @@ func (t *versionTable) claim(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return resp.NewBulkString("")
 	}
 	result := claimResult{acknowledged: acknowledged}
-	key := t.sessionKeyOf(tx, string(args[4]), args[1])
+	sessionName, user := args[1], string(args[4])
+	key := t.sessionKeyOf(tx, user, sessionName)
 	session, _ := tx.Session(key)
 	if session == nil {
 		return resp.NewBulk(result.encode())
@@ -171,7 +178,8 @@ func (t *versionTable) claim(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 // findSessionCopy is findSession for a shard other than the home shard. It validates the call's ticket, and returns the
-// shard's copy of the session, brought up to date with the ticket.
+// shard's copy of the session, brought up to date with the ticket. If the call has to be repeated later, it aborts the
+// transaction with tx.CutOff, which does not return.
 func (t *versionTable) findSessionCopy(tx *fsm.Txn, r *shard.Record, args [][]byte) (onceCall, resp.Reply) {
 	sequence, bad := parseSequence(args[2])
 	ticket, hasTicket := parseTicket(args[ticketArg])
@@ -191,7 +199,7 @@ func (t *versionTable) findSessionCopy(tx *fsm.Txn, r *shard.Record, args [][]by
 	}
 
 	// After a sweep or a slot move, this shard may have forgotten that it executed the call. Only a ticket issued
-	// since then proves that the session is alive, and so that nothing was forgotten. CutOff does not return.
+	// since then proves that the session is alive, and so that nothing was forgotten.
 	slot, hasKeys, _ := t.Lookup(args[0]).CallSlot(args)
 	if !hasTicket || r.SweptSince(ticket.claimedAfter) || hasKeys && r.ArrivedSince(ticket.claimedAfter, slot) {
 		if hasKeys {

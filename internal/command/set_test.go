@@ -174,7 +174,8 @@ func TestRemoveMany(t *testing.T) {
 	const all, some = 30_000, 3*manyRanks + 100
 	members, scores := []string{"SADD", "s"}, []string{"ZADD", "z"}
 	for i := range all {
-		members, scores = append(members, fmt.Sprint("m", i)), append(scores, fmt.Sprint(i), fmt.Sprint("m", i))
+		members = append(members, fmt.Sprint("m", i))
+		scores = append(scores, fmt.Sprint(i), fmt.Sprint("m", i))
 	}
 	for _, args := range [][]string{members, scores, strings.Fields("COPY s before")} {
 		if reply, err := m.try(bytesOf(args...)); err != nil || reply.IsError() {

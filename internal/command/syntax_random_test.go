@@ -54,7 +54,8 @@ func (c *randomCall) add(a *Argument) {
 			c.add(&a.Members[c.IntN(len(a.Members))])
 		case keyType:
 			key := string(c.spec.Category) + strconv.Itoa(c.IntN(4))
-			c.keys, c.words = append(c.keys, key), append(c.words, key)
+			c.keys = append(c.keys, key)
+			c.words = append(c.words, key)
 		default:
 			c.names[len(c.words)] = a.shown
 			c.words = append(c.words, c.value(a))

@@ -12,8 +12,13 @@ import (
 	"redoubt/internal/shard/link"
 )
 
+// The keeper (package keeper) makes ONCE sessions, function libraries and scripts behave as if all shards were one
+// server, by fetching what a request needs from other shards. This file connects it to the node and to those shards.
+
+// DoHere implements keeper.Node. It executes a request without passing it through the keeper again.
 func (s *shardNode) DoHere(req *fsm.Request) error { return s.requests.DoHere(req) }
 
+// Peek implements keeper.Node. It reads the applied state, which may be stale, and returns false rather than wait.
 func (s *shardNode) Peek(req *fsm.Request) bool {
 	done, err := s.state.TryRead(req, 0)
 	return done && err == nil
@@ -25,27 +30,30 @@ type keeperPeers struct {
 	shards link.Cluster
 }
 
+// Call sends a request to the keeper of another shard.
 func (p keeperPeers) Call(to shard.ID, request []byte, timeout time.Duration) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, timeout)
 	defer cancel()
 	return p.shards.Call(ctx, to, keeper.Service, request)
 }
 
-func (p keeperPeers) record(of shard.ID, timeout time.Duration) (*shard.Record, error) {
+// readRecord returns the current record of a shard.
+func (p keeperPeers) readRecord(of shard.ID, timeout time.Duration) (*shard.Record, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, timeout)
 	defer cancel()
-	return p.shards.Submit(ctx, of, nil)
+	return p.shards.Submit(ctx, of, nil) // without a step, Submit only reads
 }
 
-func (p keeperPeers) spread() resp.Reply { return admin.Spread(p.ctx, p.shards, resp.OK) }
+// spreadLibraries has all other shards fetch the home shard's function libraries, and waits for them.
+func (p keeperPeers) spreadLibraries() resp.Reply { return admin.Spread(p.ctx, p.shards, resp.OK) }
 
 func (n *Node) newShardKeeper() *keeper.Keeper {
 	peers := keeperPeers{n.life.ctx, n.Shards()}
 	return &keeper.Keeper{Config: keeper.Config{
 		Node:    n.shard,
 		Peers:   peers,
-		Record:  peers.record,
-		Spread:  peers.spread,
+		Record:  peers.readRecord,
+		Spread:  peers.spreadLibraries,
 		Timeout: n.cfg.RequestTimeout,
 		Logger:  n.cfg.Logger.Named("shard"),
 	}}

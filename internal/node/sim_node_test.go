@@ -402,7 +402,8 @@ func (n *simNode) work() bool {
 	steps := []func() bool{n.step.Loop, n.onDisk(n.appendLog), n.onDisk(n.step.Apply), n.step.Snapshot, n.step.Send}
 	names := []string{"loop", "append", "apply", "snapshot", "send"}
 	if n.w.late {
-		steps, names = append(steps, n.step.Sync), append(names, "sync")
+		steps = append(steps, n.step.Sync)
+		names = append(names, "sync")
 	}
 	first := n.w.rnd.IntN(len(steps))
 	for i := range steps {

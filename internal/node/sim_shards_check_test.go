@@ -113,7 +113,8 @@ func (s *simShards) checkWrites(h *simShard, n *simNode) {
 	req, keys := &fsm.Request{Users: fsm.Unchecked, NoTouch: true}, []*simKey(nil)
 	for _, k := range s.keys {
 		if h.newest != nil && h.newest.Serves(k.slot) {
-			req.Calls, keys = append(req.Calls, k.read()), append(keys, k)
+			req.Calls = append(req.Calls, k.read())
+			keys = append(keys, k)
 		}
 	}
 	if _, err := n.node.state.Read(req, 0); err != nil {
@@ -183,7 +184,8 @@ func (s *simShards) checkEnd() {
 	}
 	for _, r := range s.requests {
 		if !r.void {
-			s.history, s.spans = append(s.history, r.Operation), append(s.spans, r.span)
+			s.history = append(s.history, r.Operation)
+			s.spans = append(s.spans, r.span)
 		}
 	}
 	s.checkHistory()

@@ -128,7 +128,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	s.inheritRestoreTime(witness)
 	message := "joined"
 	if d.Action == start.TakePlace {
-		message = "took the place of a member"
+		message = "joined under an existing member's id"
 	}
 	s.cfg.Logger.Info(message, zap.Uint64("id", dir.Identity().NodeID),
 		zap.String("cluster", hex(dir.Identity().ClusterID)))
@@ -155,7 +155,7 @@ func (s *starter) admission(ctx context.Context, d start.Decision, incarnation u
 			NodeID:      d.Member.ID,
 			Incarnation: incarnation,
 			Peer:        witness.NodeID,
-			Detail:      "it was known with another data directory",
+			Detail:      "its data directory has changed",
 		}
 		if !s.settings.SelfHeal {
 			return nil, lost
@@ -266,12 +266,25 @@ func (s *starter) removal(d start.Decision) error {
 	switch {
 	case !s.settings.SelfHeal:
 	case s.found.Identity.NodeID != 0:
-		err.Detail += ", and is refused until RAFT ADD * " + s.settings.Addr
+		return barredError{RemovedError: err, remedy: "RAFT ADD * " + s.settings.Addr}
 	case isBarred:
 		err.NodeID = removal.ID
-		err.Detail += ", and is refused until RAFT READMIT " + removal.RaftAddr
+		return barredError{RemovedError: err, remedy: "RAFT READMIT " + removal.RaftAddr}
 	}
 	return err
+}
+
+// barredError reports the removal of a self-healing node, which needs a command instead of an empty data directory.
+type barredError struct {
+	*raftnode.RemovedError
+	remedy string
+}
+
+func (e barredError) Unwrap() error { return e.RemovedError }
+
+func (e barredError) Error() string {
+	return fmt.Sprintf("node %d was removed from the cluster (%s). To add it again, send %s to a member and restart it",
+		e.NodeID, e.Detail, e.remedy)
 }
 
 // joinClient returns the client that sends inquiries and join requests to other nodes' client ports.

@@ -294,7 +294,8 @@ func (p *plan) group(g *aggregate.Group) error {
 	used := slices.Clone(g.Properties)
 	made := slices.Clone(g.Properties)
 	for _, r := range g.Reducers {
-		used, made = append(used, r.Properties...), append(made, r.As)
+		used = append(used, r.Properties...)
+		made = append(made, r.As)
 	}
 	if err := p.need(unknownInGroup, used...); err != nil {
 		return err

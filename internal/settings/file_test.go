@@ -95,11 +95,11 @@ data-dir `+t.TempDir()+"\n")
 		t.Fatal("no fault was found")
 	}
 	for _, want := range []string{
-		"12 lines", "line 1: maxclients: a whole number",
+		"12 lines", "line 1: maxclients: expected a whole number",
 		"line 2: requirepass: a value with spaces needs quotes, and a comment",
 		"line 3: maxmemory: ", "line 4: unknown setting", "line 5: unknown setting requirepas", "line 6: timeout: ",
 		"line 7: user: ",
-		"line 8: log-level: one of these is expected: debug, info", "line 9: maxclients is already in line 1",
+		"line 8: log-level: expected one of debug, info", "line 9: maxclients is already in line 1",
 		"line 10: appendonly: ", "line 11: hz: ",
 	} {
 		if !strings.Contains(err.Error(), want) {

@@ -96,7 +96,7 @@ func trueIf(answer string, field *bool) Value {
 	return Value{Kind: Switch, set: func(text string) (string, error) {
 		word, ok := switchWords[strings.ToLower(text)]
 		if !ok {
-			return "", errors.New("yes or no is expected")
+			return "", errors.New("expected yes or no")
 		}
 		*field = word == answer
 		return word, nil
@@ -112,7 +112,7 @@ func oneOf[T ~string](field *T, choices ...string) Value {
 			}
 		}
 		if !slices.Contains(choices, word) {
-			return "", errors.New("one of these is expected: " + strings.Join(choices, ", "))
+			return "", errors.New("expected one of " + strings.Join(choices, ", "))
 		}
 		*field = T(word)
 		return word, nil
@@ -209,7 +209,7 @@ func numeric[T integer](field *T, rules []rule, expected string, parse func(stri
 	return Value{set: func(text string) (string, error) {
 		given, ok := parse(text)
 		if !ok {
-			return "", errors.New(expected + " is expected")
+			return "", errors.New("expected " + expected)
 		}
 		n := int64(given)
 		for _, apply := range rules {

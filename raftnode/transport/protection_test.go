@@ -281,7 +281,8 @@ func listenBetween(t *testing.T, addr string, change func(io.Writer) io.Writer) 
 			}
 			b.mu.Lock()
 			n := len(b.all)
-			b.all, b.back = append(b.all, nil), append(b.back, nil)
+			b.all = append(b.all, nil)
+			b.back = append(b.back, nil)
 			b.mu.Unlock()
 			var out io.Writer = to
 			if change != nil {

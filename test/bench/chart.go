@@ -61,7 +61,8 @@ func drawChart(tables []*table, peer, file string) error {
 	var ones, threes plotter.Values
 	for i, b := range bars {
 		names[i] = b.name
-		ones, threes = append(ones, b.one), append(threes, b.three)
+		ones = append(ones, b.one)
+		threes = append(threes, b.three)
 	}
 	d.bars("one node", ones, oneColor, barWidth/2)
 	d.bars("three nodes", threes, threeColor, -barWidth/2)

@@ -90,7 +90,8 @@ func (b *bench) atDistance(t *table, roundTrip time.Duration) error {
 			if err := errors.Join(err1, err2, c.measureDistant(call, all)); err != nil {
 				return fmt.Errorf("%s: %w", call.name, err)
 			}
-			roundTrips, syncs = append(roundTrips, trip), append(syncs, sync)
+			roundTrips = append(roundTrips, trip)
+			syncs = append(syncs, sync)
 			floors[call.name] = append(floors[call.name], call.floor(trip, sync))
 		}
 		if b.scale < 100 { // a trial, perhaps on a machine so busy that handshakes time out

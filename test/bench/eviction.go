@@ -239,7 +239,8 @@ func (u *cacheUser) use(items []uint64) (missing int, err error) {
 		ttls := []string{""}
 		for _, item := range items {
 			if in, key, ttl := placeOf(item); in == db {
-				gets, ttls = append(gets, []string{"STRLEN", key}), append(ttls, ttl)
+				gets = append(gets, []string{"STRLEN", key})
+				ttls = append(ttls, ttl)
 			}
 		}
 		replies, err := u.pipeline(gets)

@@ -243,7 +243,8 @@ func texts(list []any) (all []string) {
 func (c *contents) hash(key string) (parts []string) {
 	var names []string
 	for pair := range slices.Chunk(texts(c.list("HGETALL", key)), 2) {
-		names, parts = append(names, pair[0]), append(parts, pair[0]+"="+pair[1])
+		names = append(names, pair[0])
+		parts = append(parts, pair[0]+"="+pair[1])
 	}
 	// older servers lack it
 	reply, _ := c.conn.Do(append([]string{"HPEXPIRETIME", key, "FIELDS", strconv.Itoa(len(names))}, names...)...)

@@ -78,7 +78,8 @@ func TestCacheModel(t *testing.T) {
 			var info layout.RowInfo
 			c.Preload([]uint64{n.ID(), 1}, step%2 == 0, true)
 			if c.Get(0, n.Hash, n.Key, lookup, &row, &info) || c.Complete() {
-				got, want = append(got, row), append(want, model[i])
+				got = append(got, row)
+				want = append(want, model[i])
 				if info != layout.InfoOf(0, n.Hash, len(n.Key), &model[i]) {
 					t.Fatalf("step %d: wrong info %+v", step, info)
 				}

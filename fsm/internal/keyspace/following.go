@@ -11,7 +11,7 @@ import (
 
 // Following indicates whether the cluster replicates from a Redis server. It has its own row:
 //
-//	active 1 | number of staged databases 1 | each with its length 1 | record
+//	active (1 byte) | number of staged databases (1 byte) | for each: length (1 byte), database | record
 type Following struct {
 	Active bool
 	// Record names the server that the cluster follows or has followed, and the offset. It is opaque here.
@@ -138,7 +138,7 @@ func (ks *State) Unstage(drop func(space uint32)) {
 	ks.Settings.Following.staged = nil
 }
 
-// SwapStaged exchanges the staged databases with those that they will replace.
+// SwapStaged exchanges the staged databases with those that they will replace. It panics if there are none: see Stage.
 func (ks *State) SwapStaged() {
 	staged := *ks.Settings.Following.staged
 	for i := range staged {
@@ -148,7 +148,8 @@ func (ks *State) SwapStaged() {
 	ks.Settings.Following.staged = &staged
 }
 
-// StagedKeys returns the number of keys in the staged databases, and in those that they will replace.
+// StagedKeys returns the number of keys in the staged databases, and in those that they will replace. It panics if
+// there are none: see Stage.
 func (ks *State) StagedKeys() (staged, present int64) {
 	for db, d := range ks.StagedDBs()[:Databases] {
 		staged, present = staged+d.Keys, present+ks.DBs[db].Keys

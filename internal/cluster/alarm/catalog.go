@@ -71,7 +71,7 @@ func warning(meaning, remedy string) Kind {
 // Catalog describes every kind of alarm.
 var Catalog = map[Name]Kind{
 	Name(health.NodeDown): warning("No member has heard from the node.",
-		"Read its log and restart it. If it runs then check its network. Replace it if its disk is lost."),
+		"Read its log and restart it. Check its network if it is running. Replace it if its disk is lost."),
 	Name(health.Refused): warning("The node answers, but it and its peers do not accept each other's connections.",
 		"Correct the reported problem. Compare the certificates and secrets of the nodes. Their logs have details."),
 	Name(health.Corrupt): critical("The node's state is damaged, or differs from the majority's. It serves no keys.",
@@ -106,7 +106,7 @@ var Catalog = map[Name]Kind{
 	cutOff: critical("The cluster is committing, but writes through this node do not complete.",
 		"Send its clients to other nodes. Repair the node or link that the other alarms name."),
 	noRedundancy: warning("One more voter failure would stop the cluster.",
-		"Restart no healthy voter until the others are repaired. Add a voter if there are only two."),
+		"Do not restart a healthy voter until the others are repaired. Add a voter if there are only two."),
 	leaderUnstable: warning("The leader has changed at least 5 times in 5 minutes.",
 		"Look for crashes and step-downs in the logs of the former leaders. Otherwise check the network."),
 	flapping: warning("A node or link has failed at least 3 times in 5 minutes.",

@@ -199,7 +199,7 @@ func (f *finder) checkQuorum() {
 	f.add(s.Internal.Halt != "", Halted, 0, "%s", s.Internal.Halt)
 	f.add(s.Internal.Conflict != "", historyConflict, s.NodeID, "%s", s.Internal.Conflict)
 	f.add(s.Internal.Unverified, historyUnverified, s.NodeID, "This node follows a leader that it could not check.")
-	f.add(s.Leader == 0, NoLeader, s.NodeID, "This node knows no leader. Reads and writes fail.")
+	f.add(s.Leader == 0, NoLeader, s.NodeID, "This node has no leader. Reads and writes fail.")
 	f.add(s.Leader == 0 && s.Internal.PowerWait != "", NoLeader, s.NodeID, "Reason: %s.", s.Internal.PowerWait)
 	f.add(h.NoQuorum, NoQuorum, 0, "No majority of the %d voters can store the entries of node %d.", voters, s.Leader)
 	f.add(h.CutOff, cutOff, s.NodeID, "Writes through this node do not complete.")

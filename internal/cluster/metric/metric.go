@@ -6,7 +6,8 @@
 //
 // Declare it in the file for its subject, and run "make generate". There are two ways to get its value.
 //
-// To count something in the server, declare a counter or gauge, and update it with one atomic add:
+// To count something in the server, declare a counter or gauge in declare.go, and update it with one atomic add. To see
+// every command, do so in execute.Client.Record, which both connection goroutines and event loops call:
 //
 //	LongPipelines = counter("redoubt_long_pipelines_total", "Pipelines that exceeded long-pipeline-threshold.").
 //		info("Stats", "long_pipelines")

@@ -135,7 +135,8 @@ func Deserialise(r *rdb.ModuleReader) (s Serialised, ok bool) {
 		}
 		bits := r.LongString()
 		p.Bytes, p.Items = bits.Len, r.Unsigned()
-		s.Parts, s.bits = append(s.Parts, p), append(s.bits, bits)
+		s.Parts = append(s.Parts, p)
+		s.bits = append(s.bits, bits)
 	}
 	return s, r.Done() && s.isValid(items)
 }

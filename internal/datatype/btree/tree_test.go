@@ -286,7 +286,8 @@ func removeRanks(rt *rapid.T, tr *Tree, want []pair) (kept []pair) {
 	var gone, got []pair
 	for i, p := range want {
 		if i%every == 0 {
-			ranks, gone = append(ranks, int64(i)), append(gone, p)
+			ranks = append(ranks, int64(i))
+			gone = append(gone, p)
 		} else {
 			kept = append(kept, p)
 		}

@@ -26,7 +26,8 @@ type ListedConsumer struct {
 func (s *Value) ListGroups() (all []ListedGroup) {
 	var owners []owner
 	for g := range s.Groups() {
-		all, owners = append(all, ListedGroup{Group: g}), append(owners, owner{g.number, len(all)})
+		owners = append(owners, owner{g.number, len(all)})
+		all = append(all, ListedGroup{Group: g})
 	}
 	s.countEach(consumerKey, owners, func(i int, count int64) { all[i].Consumers = count })
 	s.countEach(pendingKey, owners, func(i int, count int64) { all[i].Pending = count })
@@ -43,7 +44,8 @@ func (g *Group) ListConsumers() (all []ListedConsumer) {
 	prefix := numberedKey(consumerKey, g.number)
 	for name, value := range g.s.withPrefix(prefix, prefix) {
 		c := g.openConsumer(name, value)
-		all, owners = append(all, ListedConsumer{Consumer: c}), append(owners, owner{c.number, len(all)})
+		owners = append(owners, owner{c.number, len(all)})
+		all = append(all, ListedConsumer{Consumer: c})
 	}
 	g.s.countEach(ownKey, owners, func(i int, count int64) { all[i].Pending = count })
 	return all

@@ -140,7 +140,8 @@ func freeGarbage(store datatype.Store, key []byte, row *datatype.Row, effort *bt
 	texts := freedTexts{z: z, effort: effort}
 	z.trees.Garbage.Free(effort, func(key, value []byte) {
 		if member, ok := texts.take(key, value); ok {
-			members, hashes = append(members, member), append(hashes, datatype.Hashed(member, len(members)))
+			hashes = append(hashes, datatype.Hashed(member, len(members)))
+			members = append(members, member)
 		}
 	})
 	for _, h := range datatype.SortByHash(hashes, func(h datatype.HashedName) []byte { return members[h.At] }) {

@@ -16,9 +16,9 @@ import (
 type databases struct {
 	ofFiles      [fsm.Databases]int // the files' number for each replay database
 	used         [fsm.Databases]bool
-	borrowed     bool
+	renumbered   bool // some database has another number in the replay than in the files
 	scriptSelect bool // a script or one of its arguments contains the word SELECT
-	scriptRun    bool
+	scriptRun    bool // a script or a function has been called
 }
 
 func newDatabases() (d databases) {
@@ -38,12 +38,12 @@ func (d *databases) place(db int, args [][]byte) (_ int, err error) {
 		if err != nil || n < 0 {
 			continue // the command itself reports the error
 		}
-		if n, err = d.own(n); err != nil {
+		if n, err = d.assign(n); err != nil {
 			return 0, err
 		}
 		args[i] = strconv.AppendInt(nil, int64(n), 10)
 	}
-	if db, err = d.own(db); err != nil {
+	if db, err = d.assign(db); err != nil {
 		return 0, err
 	}
 	runs := is(args[0], "EVAL") || is(args[0], "EVALSHA") || is(args[0], "FCALL")
@@ -51,7 +51,8 @@ func (d *databases) place(db int, args [][]byte) (_ int, err error) {
 		d.scriptRun = d.scriptRun || runs
 		d.scriptSelect = d.scriptSelect || slices.ContainsFunc(args, namesSelect)
 	}
-	if d.borrowed && d.scriptRun && d.scriptSelect {
+	// A SELECT inside a script cannot be rewritten, so after a renumbering it might reach the wrong database.
+	if d.renumbered && d.scriptRun && d.scriptSelect {
 		return 0, errScriptSelects
 	}
 	return db, nil
@@ -59,7 +60,8 @@ func (d *databases) place(db int, args [][]byte) (_ int, err error) {
 
 func namesSelect(text []byte) bool { return bytes.Contains(bytes.ToLower(text), []byte("select")) }
 
-func (d *databases) own(db int) (int, error) {
+// assign returns the replay database for a number from the files. If that has none, it takes the first unused one.
+func (d *databases) assign(db int) (int, error) {
 	i := slices.Index(d.ofFiles[:], db)
 	if i < 0 {
 		i = slices.Index(d.used[:], false)
@@ -67,7 +69,7 @@ func (d *databases) own(db int) (int, error) {
 			return 0, fmt.Errorf("it uses more than %d databases", fsm.Databases)
 		}
 		d.ofFiles[i] = db
-		d.borrowed = true
+		d.renumbered = true
 	}
 	d.used[i] = true
 	return i, nil

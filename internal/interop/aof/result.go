@@ -45,7 +45,7 @@ func (r *Replay) indexes(h Handler) error {
 		if err != nil {
 			return err
 		}
-		x, _ := rebuild.IndexOfInfo(string(name), asReceived(&info))
+		x, _ := rebuild.IndexOfInfo(string(name), asReceived(&info)) // the replay always lists aliases
 		synonyms, err := r.read(0, "FT.SYNDUMP", name)
 		if err != nil {
 			return err
@@ -105,7 +105,9 @@ func (r *Replay) entry(db int, key []byte) (*rdb.Entry, error) {
 	}
 	e := &rdb.Entry{DB: r.dbs.ofFiles[db], Key: key, ExpireAt: max(at.Int, 0)}
 	dump, err := r.read(db, "DUMP", key)
-	if err != nil && r.state.Err() == nil { // too large to dump; an entry without a value is skipped
+	// If the state machine is healthy, DUMP itself has refused: the value is too large. The handler skips an entry
+	// without a value.
+	if err != nil && r.state.Err() == nil {
 		return e, nil
 	}
 	if payload := text(&dump); err == nil {

@@ -205,7 +205,8 @@ func (m *master) receiveKey(k keyInfo) (done bool, _ error) {
 	value, err := redis.Bytes(m.conn.Receive())
 	expireAt, expiryErr := m.parseExpiry(m.conn.Receive())
 	isDump := m.readCommand(k) == "DUMP"
-	// A node rejects a DUMP that exceeds its limits with a generic error.
+	// A node rejects a DUMP that exceeds its limits with a generic error. "ERR unknown" is generic too, but means that
+	// the server has disabled DUMP, which has to be reported.
 	tooLarge := len(value) > dumpMax ||
 		redisreply.Is(err, redisreply.Generic) && !redisreply.Is(err, redisreply.Unknown)
 	switch {
@@ -240,7 +241,11 @@ func (m *master) parseExpiry(reply any, err error) (int64, error) {
 	case err != nil, n == persistent:
 		return 0, err
 	case n >= 0 && !m.hasExpireTime: // a TTL
-		return max(n, n+time.Now().UnixMilli()), nil // the sum may overflow
+		expireAt := n + time.Now().UnixMilli()
+		if expireAt < n { // the sum has overflowed, so the TTL is itself a time in the far future
+			return n, nil
+		}
+		return expireAt, nil
 	}
 	return n, nil
 }

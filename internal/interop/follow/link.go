@@ -41,7 +41,9 @@ const (
 //
 // A master answers no commands on a replication connection, so queries use a second one.
 type link struct {
+	// The turn embeds the node's Follower, which provides open, Login, Log and Engine.
 	*turn
+
 	index       int // among the source's masters
 	masterCount int
 
@@ -49,7 +51,7 @@ type link struct {
 	master            following.Master // the position at which the command stream starts
 	fullSync          bool             // an RDB file precedes the command stream
 	slots             *slotSet         // nil unless the source is a Redis Cluster
-	clampsEntriesRead bool             // see source
+	clampsEntriesRead bool             // the master caps the ENTRIESREAD of XGROUP, so the cluster must too
 	conn              net.Conn
 	in                *bufio.Reader // reads conn through link.Read
 
@@ -170,7 +172,9 @@ func (l *link) receive(out *batcher) error {
 			zap.Int64("bytes", l.bytesRead.Load()))
 	}
 	out.add(following.ResumeStep(l.master))
-	out.mayMigrate = true // the file may lack keys that have migrated
+	// If a Redis Cluster has moved slots between masters while they wrote their files, some keys may be in none of
+	// them. The flag makes logBatch verify the master's slots before it logs this step.
+	out.mayMigrate = true
 	if err := out.flush(); err != nil {
 		return err
 	}
@@ -255,7 +259,7 @@ func (l *link) addStatus(to *following.Link) {
 	sampled, lag := l.lag.measure(applied)
 	to.Offset += max(applied, l.received.Load(), sampled)
 	to.LagMS = max(to.LagMS, lag.Milliseconds())
-	to.Mute = to.Mute || l.lag.isUnknown()
+	to.Mute = to.Mute || l.lag.isUnknown() // a master that does not report its offset leaves LagMS unreliable
 	to.Up = to.Up && applied >= 0
 	if at := l.lastReadAt.Load(); to.HeardAt == 0 || at < to.HeardAt {
 		to.HeardAt = at

@@ -61,7 +61,7 @@ func (c *converter) refuseUnsafe(l *line) {
 		l.blocks("only JSON, Bloom filters and search are built in, and no other module can be loaded")
 	case (name == "appendonly" || name == "aof-load-truncated" || name == "daemonize") &&
 		value != "yes" && value != "no":
-		l.blocks("yes or no is expected")
+		l.blocks("expected yes or no")
 	case value == "" && (name == "dbfilename" || name == "maxmemory"):
 		l.notNeeded("it asks for none")
 	case (name == "dbfilename" || name == "appendfilename" || name == "appenddirname") &&

@@ -151,7 +151,7 @@ func (c *converter) translated(l *line, name, value string) bool {
 
 func (c *converter) oneOf(l *line, ours, value string, valid ...string) {
 	if !slices.Contains(valid, value) {
-		l.blocks("one of these is expected: " + strings.Join(valid, ", "))
+		l.blocks("expected one of " + strings.Join(valid, ", "))
 	}
 	c.same(setting(ours, value), "", l)
 }

@@ -21,7 +21,7 @@ func ParseCluster(s string) (map[uint64]string, error) {
 		id, addr, ok := strings.Cut(strings.TrimSpace(part), "=")
 		n, err := strconv.ParseUint(id, 10, 64)
 		if !ok || err != nil || n == 0 {
-			return nil, fmt.Errorf("%q is not of the form id=host:port, with an id from 1 on", part)
+			return nil, fmt.Errorf("%q is not of the form id=host:port, with a positive id", part)
 		}
 		if _, port, err := net.SplitHostPort(addr); err != nil || port == "" {
 			return nil, fmt.Errorf("%q has no valid host:port", part)

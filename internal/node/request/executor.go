@@ -371,7 +371,7 @@ func (e *Executor) awaitReady(req *fsm.Request) error {
 	if e.isHalted(req) {
 		return nodeinfo.ErrHalted
 	}
-	if what := e.quarantine.Awaited(); what != "" && slices.ContainsFunc(req.Calls, e.isQuarantined) {
+	if what := e.quarantine.Awaited(); what != "" && slices.ContainsFunc(req.Calls, e.needsTrustedState) {
 		return nodeinfo.RestoringError{Awaited: what}
 	}
 	if err := e.awaitOwnership(req); err != nil {
@@ -387,12 +387,12 @@ func (e *Executor) awaitReady(req *fsm.Request) error {
 
 // isHalted reports whether a request has to fail because the state may lack acknowledged writes. Logins still work.
 func (e *Executor) isHalted(req *fsm.Request) bool {
-	return e.group.Halt() != nil && slices.ContainsFunc(req.Calls, e.isQuarantined)
+	return e.group.Halt() != nil && slices.ContainsFunc(req.Calls, e.needsTrustedState)
 }
 
-// isQuarantined reports whether a call must wait until a restored cluster may serve. Initial members must be able to
-// authenticate, so the internal calls that read and initialize users are exempt.
-func (e *Executor) isQuarantined(c fsm.Call) bool {
+// needsTrustedState reports whether a call is blocked while the state may be wrong, as in a halted or newly restored
+// cluster. Members must still authenticate, so the internal calls for users are exempt, as are two that only count.
+func (e *Executor) needsTrustedState(c fsm.Call) bool {
 	const ownUsers = command.WriteSystem | command.Internal
 	spec := e.table.Find(c.Args)
 	return spec == nil || spec.Flags&ownUsers != ownUsers && spec != e.table.Find(command.CountProgramsCall().Args) &&

@@ -66,7 +66,8 @@ func (e *Executor) awaitOwnership(req *fsm.Request) error {
 			return nodeinfo.ErrNoLeader
 		}
 	}
-	// A cluster at the address of a lost home shard has none of its keys, and serves nothing until an operator decides.
+	// Other shards expect their home shard at this address, but this is another cluster: the home shard may have lost
+	// its disks and started empty. It would report existing keys as missing, so it waits for an operator's repair.
 	if repair := e.repairer.PendingRepair(); repair != "" && !e.onlyManagesUsers(req) {
 		return nodeinfo.RestoringError{Awaited: repair}
 	}
@@ -74,7 +75,8 @@ func (e *Executor) awaitOwnership(req *fsm.Request) error {
 }
 
 // stillOwnsSlots is the check after an attempt, and reports whether the replies may be returned. Since the first check,
-// the process may have been frozen, or may have learned from its log that it is a shard.
+// the process may have been frozen. Or the node has just started, and has only now applied the entries that make its
+// cluster one of several shards, so that the first check saw no reason for doubt.
 func (e *Executor) stillOwnsSlots(req *fsm.Request) bool {
 	if e.repairer == nil || !e.repairer.MayBeReplaced() || !e.needsVerdict(req) {
 		return true
@@ -130,10 +132,10 @@ func (e *Executor) wroteBeforeSuspension(req *fsm.Request) bool {
 	return false
 }
 
-// needsOwnership reports whether the checks apply to a call. They exempt the same calls as a quarantine does, and the
-// steps of the shard protocol, since the verdict itself is such a step.
+// needsOwnership reports whether the checks apply to a call. The steps of the shard protocol are exempt, since the
+// verdict itself is such a step.
 func (e *Executor) needsOwnership(c fsm.Call) bool {
-	return e.isQuarantined(c) && (len(c.Args) == 0 || string(c.Args[0]) != shard.StepCommand)
+	return e.needsTrustedState(c) && (len(c.Args) == 0 || string(c.Args[0]) != shard.StepCommand)
 }
 
 // needsVerdict reports whether a request has to wait while the shard may have been replaced. Local reads do not, since

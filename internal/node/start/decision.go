@@ -66,7 +66,7 @@ const (
 		"members, or run `redoubt recover --plan`"
 	PeerIsEarlier Reason = "{peer} runs an earlier release and may have a cluster: upgrade it, or start this node " +
 		"with redoubt.Join and without Config.Cluster"
-	PeerDiffers Reason = "{peer} was started with another Config.Cluster, Config.Installation or restore time"
+	PeerDiffers Reason = "{peer} was started with a different Config.Cluster, Config.Installation or restore time"
 	FounderLost Reason = "{peer} knows an initial member that has since lost its data. The others have to elect a " +
 		"leader; if too few are left and the cluster was never used, move all data directories aside"
 	ArchiveObjects     Reason = "the archive does not permit a new cluster"

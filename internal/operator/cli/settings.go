@@ -184,7 +184,7 @@ func checkValue(flag *kong.Flag, value string) error {
 	case trial.Parse(scan, reflect.New(flag.Target.Type()).Elem()) == nil:
 		return nil
 	case flag.Target.Type() == reflect.TypeFor[time.Duration]():
-		return errors.New("a time such as 500ms, 10s or 2m is expected")
+		return errors.New("expected a time such as 500ms, 10s or 2m")
 	}
-	return errors.New("a whole number is expected")
+	return errors.New("expected a whole number")
 }

@@ -66,11 +66,16 @@ func Plan(ctx context.Context, site Site, o PlanOptions) error {
 	return err
 }
 
-// planner turns a scene into choices.
+// planner turns a scene, which is every copy of the data that the survey has found, into choices.
+//
+// For each shard it lists the options: to keep a cluster that still serves, a data directory, a timeline of the archive
+// or a backup. An option keeps that one copy, and gives up the writes that only other copies have (history.Lost). It
+// also names a builder, the node that bootstraps the new cluster from the kept copy. One option for each shard makes a
+// row of the plan, whose token is a history.Choice.
 type planner struct {
 	*scene
-	at      time.Time
-	expires int64
+	at      time.Time // PlanOptions.At
+	expires int64     // when the tokens expire, in Unix milliseconds
 	keys    lineage.Config
 	notes   []string // about copies that cannot be chosen
 }
@@ -78,8 +83,8 @@ type planner struct {
 // row is one choice, with an option for each shard that it changes.
 type row struct {
 	options     []option
-	renamedFrom *string
-	at          int64
+	renamedFrom *string // set instead of options, to confirm that the installation has a new name
+	at          int64   // see commonRestoreTime
 }
 
 // option is one way to recover a shard.
@@ -113,7 +118,7 @@ func (p *planner) choice(r row) history.Choice {
 func (p *planner) newOption(sh *shardScene, name string, keep history.Copy, source history.Source) option {
 	step := history.Step{Shard: sh.id, Source: source, Unseen: slices.Sorted(maps.Keys(sh.unseen))}
 	step.ArchiveUnseen = p.archiveFault != ""
-	step.Consent.Separate = sh.foreign.Store != nil
+	step.Consent.Separate = sh.hasForeignArchive()
 	step.Consent.RenamedFrom = sh.renamedFrom
 	for _, m := range sh.members {
 		step.Members = append(step.Members, m.RaftAddr)
@@ -198,30 +203,37 @@ func (p *planner) resolve(ctx context.Context) ([]row, error) {
 
 func (sh *shardScene) isDown() bool { return !slices.ContainsFunc(sh.members, member.serves) }
 
+// hasForeignArchive reports whether the configured archive belongs to another installation, which must keep it.
+func (sh *shardScene) hasForeignArchive() bool { return sh.foreign.Store != nil }
+
 // except returns the members but one.
 func (sh *shardScene) except(addr string) []member {
 	return slices.DeleteFunc(slices.Clone(sh.members), func(m member) bool { return m.RaftAddr == addr })
 }
 
 // combine returns the row with each shard's first option, followed by those that differ from it in one shard.
-func (p *planner) combine(all [][]option) (rows []row) {
+func (p *planner) combine(all [][]option) []row {
+	if len(all) == 0 {
+		return nil
+	}
 	var first []option
 	for _, options := range all {
 		first = append(first, options[0])
 	}
+	rows := []row{{options: first, at: p.commonRestoreTime(first)}}
 	for i, options := range all {
-		for _, o := range options[min(i, 1):] {
-			r := row{options: slices.Clone(first)}
-			r.options[i] = o
-			r.at = p.jointTime(r.options)
-			rows = append(rows, r)
+		for _, alternative := range options[1:] {
+			varied := slices.Clone(first)
+			varied[i] = alternative
+			rows = append(rows, row{options: varied, at: p.commonRestoreTime(varied)})
 		}
 	}
 	return rows
 }
 
-// jointTime returns the value of history.Choice.At.
-func (p *planner) jointTime(options []option) (ms int64) {
+// commonRestoreTime returns the time to which all shards restore their archives together, in Unix milliseconds. Unless
+// the operator has named a time, it is 0 if any shard keeps something other than its archive.
+func (p *planner) commonRestoreTime(options []option) (ms int64) {
 	if !p.at.IsZero() {
 		return p.at.UnixMilli()
 	}
@@ -236,29 +248,19 @@ func (p *planner) jointTime(options []option) (ms int64) {
 
 // options returns the ways to recover a shard, starting with any that loses nothing, and then by the last write kept.
 func (p *planner) options(ctx context.Context, sh *shardScene) (options []option, needsChoice bool) {
-	var leaders []member // one for each serving cluster
-	for _, m := range sh.members {
-		i := slices.IndexFunc(leaders, func(l member) bool { return areOneCluster(l, m) })
-		switch {
-		case !m.serves():
-		case i < 0:
-			leaders = append(leaders, m)
-		case m.data.Last > leaders[i].data.Last:
-			leaders[i] = m
-		}
-	}
-	for _, leader := range leaders {
-		o := p.keepServing(sh, leader)
-		if o.step.Source.Kind == history.InPlace && len(o.step.Members) == 0 {
+	serving := sh.servingClusters()
+	for _, newest := range serving {
+		o := p.keepServing(sh, newest)
+		if o.step.Source.Kind == history.InPlace && len(o.step.Members) == 0 { // the shard is healthy
 			return nil, false
 		}
 		options = append(options, o)
 	}
 	for _, o := range append(p.directories(sh), p.timelines(ctx, sh)...) {
-		contains := func(l member) bool { return history.Lost(l.data, o.keep).IsEmpty() }
+		hasAllWrites := func(m member) bool { return history.Lost(m.data, o.keep).IsEmpty() }
 		i := slices.IndexFunc(options, func(other option) bool { return areEqual(other.keep, o.keep) })
 		switch {
-		case slices.ContainsFunc(leaders, contains):
+		case slices.ContainsFunc(serving, hasAllWrites): // the copy adds nothing to a serving cluster
 		case i >= 0 && o.step.Source.Kind == history.FromArchive:
 			options[i].remark = ", which the archive matches"
 		default:
@@ -272,6 +274,21 @@ func (p *planner) options(ctx context.Context, sh *shardScene) (options []option
 	return options, true
 }
 
+// servingClusters returns the member with the longest log of each cluster that serves. After a fork there are several.
+func (sh *shardScene) servingClusters() (newest []member) {
+	for _, m := range sh.members {
+		i := slices.IndexFunc(newest, func(other member) bool { return areOneCluster(other, m) })
+		switch {
+		case !m.serves():
+		case i < 0:
+			newest = append(newest, m)
+		case m.data.Last > newest[i].data.Last:
+			newest[i] = m
+		}
+	}
+	return newest
+}
+
 func areOneCluster(a, b member) bool {
 	return a.data.Cluster == b.data.Cluster && history.Related(a.data, b.data)
 }
@@ -280,32 +297,49 @@ func areEqual(a, b history.Copy) bool {
 	return history.Lost(a, b).IsEmpty() && history.Lost(b, a).IsEmpty()
 }
 
-// keepServing returns the option to keep a serving cluster. Unless its archive needs a new timeline, only the members
-// that cannot follow it restart.
-func (p *planner) keepServing(sh *shardScene, leader member) option {
-	keep := leader.data
-	var own, dissenters []member
+// canStayWith reports whether m can remain in the cluster of a serving member, with the directory that it has.
+func (m member) canStayWith(serving member) bool {
+	isInCluster := m.State == inquiry.Member && areOneCluster(m, serving)
+	hasDiverged := m.data.Halt != nil || m.data.Contradicted
+	// Raft may overwrite the end of a log, but neither repairs a defect nor drops a write that a majority has stored.
+	canCatchUp := m.data.Defect == "" && !history.Lost(serving.data, m.data).Proven
+	return isInCluster && !hasDiverged && (m.serves() || canCatchUp)
+}
+
+// isBlank reports whether a node has nothing to discard: no cluster, no unreadable data and no earlier token.
+func (m member) isBlank() bool { return m.data.Cluster == 0 && m.data.Defect == "" && m.Choice == 0 }
+
+// needsNewTimeline reports whether the archive cannot simply continue with the log of a serving cluster. keep is the
+// data of that cluster, and staying are its members.
+func (sh *shardScene) needsNewTimeline(keep history.Copy, staying []member) bool {
+	heads := sh.heads()
+	reportsFork := func(m member) bool { return m.ArchiveForks }
+	hasForked := !sh.hasForeignArchive() && slices.ContainsFunc(staying, reportsFork)
+	hasRivalBranch := sh.archive.Has(keep.Cluster) && len(heads) > 1
+	hasOtherWrites := slices.ContainsFunc(heads, func(head history.Copy) bool { return !keep.MayDiscard(head) })
+	return hasForked || hasRivalBranch || hasOtherWrites
+}
+
+// keepServing returns the option to keep the serving cluster of a member. The dissenters, which are the nodes that
+// cannot stay in it, discard their directories. Only they restart, unless the archive needs a new timeline.
+func (p *planner) keepServing(sh *shardScene, newest member) option {
+	keep := newest.data
+	var staying, dissenters []member
 	for _, m := range sh.members {
-		isFollower := m.State == inquiry.Member && areOneCluster(m, leader) && m.data.Halt == nil &&
-			!m.data.Contradicted && (m.serves() || m.data.Defect == "" && !history.Lost(keep, m.data).Proven)
 		switch {
-		case isFollower:
-			own = append(own, m)
-		case m.data.Cluster != 0, m.data.Defect != "", m.Choice != 0:
+		case m.canStayWith(newest):
+			staying = append(staying, m)
+		case !m.isBlank():
 			dissenters = append(dissenters, m)
 		}
 	}
 	source := history.Source{Kind: history.InPlace, Cluster: keep.Cluster, Incarnation: keep.Incarnation}
 	source.Index = min(keep.Newest().Index, keep.LastWrite.Index)
-	o := p.newOption(sh, "the serving cluster of "+shortNames(own), keep, source)
-	isDispensable := func(head history.Copy) bool { return keep.MayDiscard(head) }
-	heads := sh.heads()
-	if slices.ContainsFunc(own, func(m member) bool { return m.ArchiveForks }) && sh.foreign.Store == nil ||
-		sh.archive.Has(keep.Cluster) && len(heads) > 1 ||
-		len(slices.DeleteFunc(slices.Clone(heads), isDispensable)) > 0 {
+	o := p.newOption(sh, "the serving cluster of "+shortNames(staying), keep, source)
+	if sh.needsNewTimeline(keep, staying) {
 		o.remark = ", on a new timeline"
 		o.step.Source.Kind = history.FromCluster
-		p.replace(&o, dissenters, heads)
+		p.replace(&o, dissenters, sh.heads())
 		return o
 	}
 	o.step.Members, o.step.Unseen = nil, nil
@@ -314,7 +348,7 @@ func (p *planner) keepServing(sh *shardScene, leader member) option {
 		o.step.Members = append(o.step.Members, m.RaftAddr)
 		o.step.Dissenters = append(o.step.Dissenters, m.data.Incarnation)
 	}
-	o.step.Builder = leader.RaftAddr
+	o.step.Builder = newest.RaftAddr
 	p.replace(&o, dissenters, nil)
 	return o
 }
@@ -322,13 +356,17 @@ func (p *planner) keepServing(sh *shardScene, leader member) option {
 // directories returns an option for each distinct directory that is not serving. A corrupt state is offered only if
 // there is no other.
 func (p *planner) directories(sh *shardScene) (options []option) {
-	isIntact := func(m member) bool { return m.data.Defect == "" && m.data.Last > 1 }
+	hasHistory := func(m member) bool { return m.data.Last > 1 } // a new log starts at raftlog.InitialPosition
+	isIntact := func(m member) bool { return m.data.Defect == "" && hasHistory(m) }
 	hasIntact := slices.ContainsFunc(sh.members, isIntact)
-	var classes [][]member
+	var classes [][]member // the members, grouped by equal data
 	for _, m := range sh.members {
+		isOfOtherInstallation := m.isCopy() || sh.hasForeignArchive()
 		i := slices.IndexFunc(classes, func(class []member) bool { return areEqual(class[0].data, m.data) })
 		switch {
-		case m.serves() && !m.isCopy() && sh.foreign.Store == nil, m.data.Last <= 1, hasIntact && !isIntact(m):
+		case m.serves() && !isOfOtherInstallation: // keepServing offers its data
+		case !hasHistory(m): // there is nothing to keep
+		case hasIntact && !isIntact(m): // corrupt, and not the last resort
 		case i < 0:
 			classes = append(classes, []member{m})
 		default:
@@ -510,7 +548,8 @@ func (p *planner) formerName() *string {
 	return nil
 }
 
-// separateOrRename returns the choices for directories of another installation.
+// separateOrRename returns the choices for directories of another installation: either they are copies, and become a
+// separate cluster, or the installation has been renamed.
 func (p *planner) separateOrRename(former string) (rows []row) {
 	var all [][]option
 	hasMoved := false
@@ -536,6 +575,7 @@ func (p *planner) separateOrRename(former string) (rows []row) {
 }
 
 // originalRunsWithout reports whether the cluster of a directory runs under another name, and does not list its node.
+// Such a cluster is among the strangers, the nodes that have answered for other installations.
 func (p *planner) originalRunsWithout(m member) bool {
 	isListed := func(peer raftnode.Member) bool { return peer.RaftAddr == m.RaftAddr }
 	return slices.ContainsFunc(p.strangers, func(a inquiry.Answer) bool {

@@ -34,7 +34,7 @@ func (p *planner) print(out io.Writer, rows []row, isComplete bool) {
 	}
 	if len(rows) > 0 {
 		fmt.Fprintf(out, "Nothing was changed. A token works for nodes that start before %s, and may stay set.\n"+
-			"Compose takes it as REDOUBT_RECOVERY, and the Helm chart as the value recovery.\n",
+			"Compose takes it as REDOUBT_RECOVERY, and the Helm chart as --set recovery=TOKEN.\n",
 			history.FormatTime(p.expires))
 	}
 }

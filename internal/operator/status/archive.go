@@ -96,7 +96,7 @@ func (a *archiveStatus) lines() string {
 	text := "archive " + a.Location + ": "
 	switch a.State {
 	case nodeinfo.ArchiveStandby:
-		text += "no node that was asked ships the log"
+		text += "no reachable node is archiving"
 	case nodeinfo.ArchiveRefused:
 		text += "refused, so nothing is archived"
 	case nodeinfo.ArchiveWaiting:
@@ -151,7 +151,7 @@ func (a *archiveStatus) contents() string {
 		text += "; not encrypted"
 	}
 	if a.ShippingNode != 0 {
-		text += fmt.Sprintf("; node %d ships", a.ShippingNode)
+		text += fmt.Sprintf("; written by node %d", a.ShippingNode)
 	}
 	return text
 }

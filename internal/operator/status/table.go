@@ -96,7 +96,7 @@ func (c *clusterStatus) footnotes() (lines string) {
 		case n.StopAwaits != "":
 			lines += fmt.Sprintf("node %d wants to stop, and waits for %s\n", n.ID, n.StopAwaits)
 		case n.Unreached != "":
-			lines += fmt.Sprintf("the asked node does not reach node %d: %s\n", n.ID, n.Unreached)
+			lines += fmt.Sprintf("the queried node cannot reach node %d: %s\n", n.ID, n.Unreached)
 		case n.Error != "":
 			lines += fmt.Sprintf("node %d could not be asked: %s\n", n.ID, n.Error)
 		case n.archive != nil && n.archive != c.Archive && n.archive.Error != "" && n.archive.Error != c.Archive.Error:

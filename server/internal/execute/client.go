@@ -223,7 +223,7 @@ func (c *Client) Do(req *fsm.Request, recheck Recheck) error {
 }
 
 // Run executes a segment and emits its replies, including error replies. It removes unanswered calls from seg.Calls;
-// those were not executed, and must be admitted again.
+// those were not executed, and must be admitted again. Event loops use Prepare and Finish instead.
 func (c *Client) Run(b Backend, seg *Segment, recheck Recheck) error {
 	err := c.do(seg.Request, target{backend: b, segment: seg}, recheck)
 	c.answerAll(b, seg, err)

@@ -133,7 +133,7 @@ func TestLateFounderTakesItsPlace(t *testing.T) {
 		c[2].Launch()
 		c.SeedKey(t)
 		returnsWithKey(c, c[2], 1, 2, 3)
-		if !strings.Contains(c[2].Output(), "took the place of a member") {
+		if !strings.Contains(c[2].Output(), "joined under an existing member's id") {
 			t.Error("the late founder has begun with a state of its own")
 		}
 		c[0].Kill()

@@ -28,7 +28,8 @@ func newSites(t *testing.T, farArgs ...string) (main harness.Nodes, far *harness
 	t.Helper()
 	var listen, peers []string
 	for id := 1; id <= 3; id++ {
-		main, listen = append(main, harness.NewNode(t, id)), append(listen, ports.Cluster.Free(t))
+		main = append(main, harness.NewNode(t, id))
+		listen = append(listen, ports.Cluster.Free(t))
 		peers = append(peers, nodetest.Delay(t, listen[id-1], func(hello []byte) time.Duration {
 			if bytes.Contains(hello, []byte(`"From":4,`)) {
 				return betweenSites

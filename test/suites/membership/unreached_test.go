@@ -21,7 +21,7 @@ func TestUnreachedPeer(t *testing.T) {
 			return strings.Contains(p.Output(), "peer not reached") && strings.Contains(p.Output(), wrong)
 		})
 		out, err := harness.Run("status", "--addr", p.Addr, "--timeout", nodetest.Patience.String())
-		if want := "does not reach node 2: " + wrong + ": "; err == nil || !strings.Contains(out, want) {
+		if want := "cannot reach node 2: " + wrong + ": "; err == nil || !strings.Contains(out, want) {
 			t.Errorf("status says %s\nwithout %q (%v)", out, want, err)
 		}
 	})

@@ -104,7 +104,8 @@ func TestRestoreToMoments(t *testing.T) {
 		for _, key := range []string{"k1", "k2", "k3"} { // each in a segment of its own
 			p.MustDo("SET", key, "1")
 			index, at := harness.AwaitFound(t, archive, "--key", key)
-			indexes, times = append(indexes, index), append(times, at)
+			indexes = append(indexes, index)
+			times = append(times, at)
 		}
 		p.Kill()
 		if got := harness.StartRestored(t, "--from", archive, "--at", times[1]).MustDo("EXISTS", "k0", "k1", "k2",

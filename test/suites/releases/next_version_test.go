@@ -124,7 +124,8 @@ func (w *failoverClient) check(t *testing.T, prefix string) {
 	for i, p := range w.nodes {
 		call, want := []string{"MGET"}, []string{}
 		for key := i; key < w.acked; key += len(w.nodes) {
-			call, want = append(call, fmt.Sprint(prefix, key)), append(want, fmt.Sprint(key))
+			call = append(call, fmt.Sprint(prefix, key))
+			want = append(want, fmt.Sprint(key))
 		}
 		if len(want) == 0 {
 			continue

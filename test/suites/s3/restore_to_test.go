@@ -66,7 +66,7 @@ func TestFoundersRestoreMomentOnce(t *testing.T) {
 
 	s.set(readOnly)
 	relaunchEmpty(moment, nodes[:2]...)
-	awaitLogged(nodes[0], "was started with another")
+	awaitLogged(nodes[0], "was started with a different")
 	relaunchEmpty(moment, nodes[2])
 	for _, n := range nodes {
 		nodetest.Eventually(t, "all founders vote, and await the base", func() bool {

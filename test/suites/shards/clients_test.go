@@ -31,7 +31,8 @@ func TestClientsOfAllShards(t *testing.T) {
 			tags[id.(int)%8192] = true
 			w.is("CLIENT SETNAME worker", "+OK")
 			w.send("BLPOP queue 0")
-			workers, ids = append(workers, w), append(ids, fmt.Sprint(id))
+			workers = append(workers, w)
+			ids = append(ids, fmt.Sprint(id))
 		}
 		if len(tags) != len(nodes) {
 			t.Fatalf("the IDs %v differ only in their times", ids)

@@ -32,8 +32,10 @@ const admitAttempts = 5
 const keepAdvice = ". If it has the last copy of your data, first send it REPLICAOF NO ONE"
 
 var (
-	errFailover  = resp.NewError("ERR PSYNC FAILOVER is not supported: cut over with REPLICAOF NO ONE")
-	errRelayed   = errors.New("this node is behind its cluster")
+	errFailover = resp.NewError("ERR PSYNC FAILOVER is not supported: cut over with REPLICAOF NO ONE")
+	errRelayed  = errors.New("this node is behind its cluster")
+	// A full sync logs the replica's admission and then opens the file. It starts over if a heartbeat for replicas is
+	// logged in between (see command.ReplicaFileCall), and fails with errOvertaken after admitAttempts.
 	errOvertaken = errors.New("heartbeats keep overtaking the start of the full sync")
 )
 
@@ -54,7 +56,8 @@ func (f *Family) partialSync(c Client, args [][]byte) resp.Reply {
 	case c.Relayed() != nil:
 		return f.refuse(c, errRelayed)
 	}
-	if err := f.Barrier(true); err != nil {
+	const latest = true // even if the node allows stale reads, a replica is checked against the current settings
+	if err := f.Barrier(latest); err != nil {
 		return f.refuse(c, err)
 	}
 	if refusal := f.checkReplica(c, args); refusal.IsError() {
@@ -65,7 +68,11 @@ func (f *Family) partialSync(c Client, args [][]byte) resp.Reply {
 	}
 	admit := command.AdmitReplicaCall(fmt.Sprintf("%.40s", args[1]), at.Offset)
 	if err := f.Replicas.Log(admit); err != nil {
-		if errors.As(err, new(nodeinfo.Refusal)) && string(args[1]) == "?" && !f.Replicas.State().Confirmed {
+		// A replica without a position may still have data. Until an operator has confirmed replicate-for, the cluster
+		// refuses to overwrite it: see replication.State.Admit.
+		isRefused := errors.As(err, new(nodeinfo.Refusal))
+		lacksPosition := string(args[1]) == "?"
+		if isRefused && lacksPosition && !f.Replicas.State().Confirmed {
 			err = fmt.Errorf("%w%s", err, keepAdvice)
 		}
 		return f.refuse(c, err)
@@ -88,10 +95,13 @@ func (f *Family) checkReplica(c Client, args [][]byte) resp.Reply {
 
 // suits reports whether the replica may be compatible with target. Only Valkey announces its version.
 func (o *Options) suits(target replication.Target) bool {
-	if target.Has(replication.Valkey) {
+	switch {
+	case target.Has(replication.Valkey):
 		return o.valkey >= 9 || !o.isServer
+	case target.Has(replication.FieldExpiry), target.Has(replication.RedisModules): // Valkey cannot load these formats
+		return o.valkey == 0
 	}
-	return o.valkey == 0 || !target.Has(replication.FieldExpiry) && !target.Has(replication.RedisModules)
+	return true
 }
 
 // refuse returns the only error after which a replica tries PSYNC again. After any other it falls back to SYNC.

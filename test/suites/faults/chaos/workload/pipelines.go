@@ -19,7 +19,8 @@ type pipeline struct {
 }
 
 func (p *pipeline) add(op counterOp, args ...string) *pipeline {
-	p.commands, p.ops = append(p.commands, args), append(p.ops, op)
+	p.commands = append(p.commands, args)
+	p.ops = append(p.ops, op)
 	return p
 }
 
