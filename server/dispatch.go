@@ -27,12 +27,9 @@ func (s *session) dispatch(calls []redcon.Command) int {
 	if s.queues.AnyProducers() { // clients that wait for what this one has just written go first
 		s.queues.Yield(s.Life.Ctx, s.AuthorID(), s.Out.Flush)
 	}
-	if s.isPaused(first) && !s.passesPause(first, args) {
-		if !s.awaitUnpaused(first) {
-			s.Leaving = true
-			return 1
-		}
-		s.backend = s.Backends.Choose() // sharding may have begun during the pause
+	if s.isPaused(first) && !s.passesPause(first, args) && !s.awaitUnpaused(first) {
+		s.Leaving = true
+		return 1
 	}
 	n := 1
 	switch what, waits := first.Waits(args); {

@@ -42,3 +42,34 @@ func TestCallsThatPrecedeTheMap(t *testing.T) {
 		}
 	})
 }
+
+// TestPausedCallThatPrecedesTheMap pauses a write on a node without shards, and resumes it once another shard owns its
+// key.
+func TestPausedCallThatPrecedesTheMap(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c := shardtest.NewShards(t, "")
+		home := c.Found(3)
+		home.MustDo("SET", "founded", "yes")
+		home.Cluster().AwaitCaughtUp()
+		paused := home.Cluster().Followers()[0]
+		operator := harness.Dial(t, paused.Addr)
+		harness.DoAll(t, operator, []string{"CLIENT", "PAUSE", "600000", "WRITE"})
+		writer := harness.Dial(t, paused.Addr)
+		if err := writer.Send("INCR", "key"); err != nil {
+			t.Fatal(err)
+		}
+
+		leader := home.Leader()
+		leader.MustDo("CONFIG", "SET", "sharding", "yes")
+		leader.MustDo("SHARD", "BALANCE", "OFF")
+		other := c.Add(3)
+		leader.MustDo("SHARD", "MOVE", "0", "16383", "2")
+		harness.DoAll(t, operator, []string{"CLIENT", "UNPAUSE"})
+		if reply, err := writer.Receive(); reply != 1 {
+			t.Fatalf("INCR returns %v, %v", reply, err)
+		}
+		if got := other.MustDo("GET", "key"); got != "1" {
+			t.Errorf("the key is %v", got)
+		}
+	})
+}
