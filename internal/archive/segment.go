@@ -169,28 +169,35 @@ func readHead(ctx context.Context, store objectstore.Store, name string) (head, 
 	r := bufio.NewReader(object)
 	line, _ := r.Peek(headMax) // an error recurs below, unless the object is just short
 	h := parseHead(line)
+	if err := verifyChecksum(name, r, size); err != nil {
+		return head{}, err
+	}
+	return h, nil
+}
+
+// verifyChecksum reads a segment object of the given size, and compares it with its trailing checksum.
+func verifyChecksum(name string, object io.Reader, size int64) error {
 	sum := crc32.New(castagnoli)
-	if _, err := io.CopyN(sum, r, size-crc32.Size); err != nil {
-		return head{}, getError(name, err)
+	if _, err := io.CopyN(sum, object, size-crc32.Size); err != nil {
+		return getError(name, err)
 	}
-	stored, err := io.ReadAll(r)
+	stored, err := io.ReadAll(object)
 	if err == nil && !bytes.Equal(stored, sum.Sum(nil)) {
-		return head{}, fmt.Errorf("%s is %w: wrong checksum", name, ErrDamaged)
+		return fmt.Errorf("%s is %w: wrong checksum", name, ErrDamaged)
 	}
-	return h, getError(name, err)
+	return getError(name, err)
 }
 
 // segmentBody verifies the checksum of an object, and returns its body.
 func segmentBody(name string, object []byte) ([]byte, error) {
-	line, body, _ := bytes.Cut(object, []byte("\n"))
-	end := len(object) - crc32.Size
-	if len(body) < crc32.Size || crc32.Checksum(object[:end], castagnoli) != binary.BigEndian.Uint32(object[end:]) {
-		return nil, fmt.Errorf("%s is %w: wrong checksum", name, ErrDamaged)
+	if err := verifyChecksum(name, bytes.NewReader(object), int64(len(object))); err != nil {
+		return nil, err
 	}
+	line, body, _ := bytes.Cut(object[:len(object)-crc32.Size], []byte("\n"))
 	if found := parseHead(line).format; found > format {
 		return nil, newerError(name, found)
 	}
-	return body[:len(body)-crc32.Size], nil
+	return body, nil
 }
 
 // decodeSegment decodes the entries and state hashes in the object for segment s.
