@@ -156,11 +156,7 @@ func threeNumbers(handle func(from, a, b, c uint64)) frameHandler { return numbe
 func numbers(count int, handle func(from, a, b, c uint64)) frameHandler {
 	return func(sender transport.Hello, body []byte) func() {
 		var n [3]uint64
-		r := reader{b: body}
-		for i := range count {
-			n[i] = r.uvarint()
-		}
-		if r.bad || len(r.b) > 0 {
+		if !decodeNumbers(body, []*uint64{&n[0], &n[1], &n[2]}[:count]...) {
 			return nil
 		}
 		from := sender.From
