@@ -223,9 +223,8 @@ func (c Config) withDefaults() (Config, error) {
 		c.ID = c.initialMemberID()
 	}
 	if len(c.Cluster) > 0 && c.ID == 0 {
-		return c,
-			fmt.Errorf("the node has no id (Config.ID), and its address for other nodes (%q) is not in the cluster "+
-				"%s: set Config.ID", c.RaftAdvertise, datadir.FormatCluster(c.Cluster))
+		return c, fmt.Errorf("cannot find this node in the cluster %s: set Config.ID, or set Config.RaftAdvertise to "+
+			"its address there", datadir.FormatCluster(c.Cluster))
 	}
 	if len(c.Cluster) > 0 && c.Cluster[c.ID] == "" {
 		return c, fmt.Errorf("node id %d is not in the cluster %s: add it there, or start the node with redoubt.Join",

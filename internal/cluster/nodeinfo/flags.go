@@ -11,6 +11,7 @@ var flagNames = strings.NewReplacer(
 	"Config.ID", "--id",
 	"Config.Cluster", "--cluster",
 	"Config.RaftListen", "--raft-listen",
+	"Config.RaftAdvertise", "--raft-advertise",
 	"Config.PeerTLS", "--peer-tls",
 	"Config.Secrets", "--cluster-secret-file",
 	"Config.JoinPassword", "--join-password-file",
