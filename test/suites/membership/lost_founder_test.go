@@ -76,7 +76,7 @@ func TestLostMajority(t *testing.T) {
 			if code := p.AwaitExit(nodetest.Patience); code == 0 {
 				t.Errorf("node %d ends with exit code 0", p.ID)
 			}
-			if out := p.LastOutput(); !strings.Contains(out, "data directory was lost or replaced") {
+			if out := p.LastOutput(); !strings.Contains(out, "has lost its data directory") {
 				t.Errorf("node %d does not say why it ends", p.ID)
 			}
 		}
