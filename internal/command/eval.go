@@ -66,7 +66,7 @@ func (t *versionTable) scriptCommands() []Spec {
 			"Runs a Lua script that the server knows, by its SHA-1, and that does not write.",
 			t.eval(true, true)).withSyntax("sha1 numkeys [key...] [arg...]"),
 		{
-			Name:     "REMEMBERSCRIPT",
+			Name:     RememberScript,
 			Arity:    2,
 			Flags:    Write | Internal | WhileFollowing,
 			Category: CategoryScripting,

@@ -2,7 +2,6 @@ package command
 
 import (
 	"bytes"
-	"iter"
 	"slices"
 
 	"redoubt/fsm"
@@ -11,31 +10,38 @@ import (
 
 // This file interprets logged calls for the tools that search a log.
 
-// ClientCalls yields the client-level calls in a logged call: the call itself, the call it wraps, or the commands
-// received from a followed server. A key from a full sync is yielded as a RESTORE without a value.
-func (t *Table) ClientCalls(logged fsm.Call) iter.Seq[fsm.Call] {
-	return func(yield func(fsm.Call) bool) {
+// EachClientCall calls fn for the client-level calls in a proposal: each logged call itself, the call that it wraps, or
+// the commands received from a followed server. A key from a full sync appears as a RESTORE without a value. An error
+// from fn ends the iteration.
+func (t *Table) EachClientCall(payload []byte, fn func(fsm.Call) error) error {
+	return fsm.EachCall(payload, func(logged fsm.Call) error {
 		spec := t.Find(logged.Args)
 		switch {
 		case len(logged.Args) == 0:
+			return nil
 		case spec == nil || !spec.arityFits(len(logged.Args)):
-			yield(logged)
+			return fn(logged)
 		case spec.Name == "LINEUP": // it does not execute the call that it wraps
+			return nil
 		case spec.Name == following.StepsCommand:
-			for s, rest, ok := following.NextStep(logged.Args[4:]); ok; s, rest, ok = following.NextStep(rest) {
-				if s.Kind == following.StepKey || s.Kind == following.StepNewKey {
-					s.Kind, s.Args = following.StepCommand, [][]byte{[]byte("RESTORE"), s.Args[0]}
-				}
-				if s.Kind == following.StepCommand && !yield(fsm.Call{DB: s.DB, Args: s.Args}) {
-					return
-				}
-			}
+			return eachFollowedCall(logged.Args[4:], fn)
 		case spec.Wrapped != nil && len(logged.Args) > spec.wrappedAt:
-			yield(fsm.Call{DB: logged.DB, Args: logged.Args[spec.wrappedAt:]})
-		default:
-			yield(logged)
+			return fn(fsm.Call{DB: logged.DB, Args: logged.Args[spec.wrappedAt:]})
+		}
+		return fn(logged)
+	})
+}
+
+func eachFollowedCall(steps [][]byte, fn func(fsm.Call) error) (err error) {
+	for s, rest, ok := following.NextStep(steps); ok && err == nil; s, rest, ok = following.NextStep(rest) {
+		switch s.Kind {
+		case following.StepKey, following.StepNewKey:
+			err = fn(fsm.Call{DB: s.DB, Args: [][]byte{[]byte("RESTORE"), s.Args[0]}})
+		case following.StepCommand:
+			err = fn(fsm.Call{DB: s.DB, Args: s.Args})
 		}
 	}
+	return err
 }
 
 // MayChange reports whether a call names a key, or replaces whole databases. All arguments of an unknown command count

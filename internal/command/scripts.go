@@ -180,9 +180,13 @@ func (s *Scripts) RememberAhead(calls []fsm.Call) (store []fsm.Call) {
 	return store
 }
 
+// RememberScript is the internal command that stores a script that ran as a read. Nothing else about such a script is
+// logged, however often it runs.
+const RememberScript = "REMEMBERSCRIPT"
+
 // RememberCall returns the call that stores a script as EVAL does.
 func RememberCall(text []byte) fsm.Call {
-	return fsm.Call{Args: [][]byte{[]byte("REMEMBERSCRIPT"), text}}
+	return fsm.Call{Args: [][]byte{[]byte(RememberScript), text}}
 }
 
 // compileScript compiles a script. A panic of the compiler is a bug that occurs on all nodes alike, before

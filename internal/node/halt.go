@@ -124,7 +124,7 @@ func (t *commandTally) add(entries []*pb.Entry) error {
 		entry, err := raftnode.Effects(e)
 		for _, p := range entry.Proposals {
 			if err == nil && !command.IsUpkeep(p.Payload) {
-				err = fsm.EachCall(p.Payload, t.count)
+				err = t.table.EachClientCall(p.Payload, t.count)
 			}
 		}
 		if err != nil {
@@ -135,14 +135,12 @@ func (t *commandTally) add(entries []*pb.Entry) error {
 	return nil
 }
 
-func (t *commandTally) count(logged fsm.Call) error {
-	for c := range t.table.ClientCalls(logged) {
-		name := strings.ToUpper(string(c.Args[0]))
-		if name == "REMEMBERSCRIPT" { // all that is logged of a script that writes nothing, however often it runs
-			name = "new read-only script"
-		}
-		t.counts[name]++
+func (t *commandTally) count(c fsm.Call) error {
+	name := strings.ToUpper(string(c.Args[0]))
+	if name == command.RememberScript {
+		name = "new read-only script"
 	}
+	t.counts[name]++
 	return nil
 }
 

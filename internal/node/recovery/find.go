@@ -130,12 +130,10 @@ func (f *finder) search(e *pb.Entry) error {
 	entry, err := raftnode.Effects(e)
 	at := time.UnixMilli(entry.Time - entry.Ahead)
 	for i := 0; i < len(entry.Proposals) && err == nil; i++ {
-		err = fsm.EachCall(entry.Proposals[i].Payload, func(logged fsm.Call) error {
-			for c := range f.table.ClientCalls(logged) {
-				if f.matches(c) && !at.Before(f.Since) &&
-					!f.found(Match{entry.Index, at, c.DB, f.table.WithoutSecrets(c.Args)}) {
-					return errEnough
-				}
+		err = f.table.EachClientCall(entry.Proposals[i].Payload, func(c fsm.Call) error {
+			if f.matches(c) && !at.Before(f.Since) &&
+				!f.found(Match{entry.Index, at, c.DB, f.table.WithoutSecrets(c.Args)}) {
+				return errEnough
 			}
 			return nil
 		})
@@ -168,7 +166,7 @@ func (f *finder) inScript(args [][]byte) (m mentions) {
 				return f.inText(library)
 			}
 		}
-	case is(0, "REMEMBERSCRIPT"), is(0, "SCRIPT") && is(1, "LOAD"):
+	case is(0, command.RememberScript), is(0, "SCRIPT") && is(1, "LOAD"):
 		f.remember(args[len(args)-1])
 	case is(0, "FUNCTION") && is(1, "LOAD"):
 		text := args[len(args)-1]

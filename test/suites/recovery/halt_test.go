@@ -3,6 +3,7 @@
 package recovery_test
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -395,6 +396,54 @@ func TestHaltCountsTheLostCommands(t *testing.T) {
 			out, _ := harness.Run("status", "--addr", r.all[0].Addr)
 			harness.MustContain(t, out, want)
 		})
+	})
+}
+
+// A node reads only the start of a long loss, and a witness may have truncated its log.
+func TestHaltCountsPartOfALargeLoss(t *testing.T) {
+	const writes = 12
+	meanwhile := func(c *nodetest.Cluster) {
+		value := make([]byte, 1<<20)
+		for range writes {
+			_, _ = rand.Read(value) // never fails
+			c.Leader().MustDo("APPEND", "large", string(value))
+			time.Sleep(2 * time.Second) // one archive segment each
+		}
+	}
+	awaitPartialCount := func(t *testing.T, p *nodetest.Process) {
+		awaitInLog(t, p, "The lost commands are: at least ")
+		if strings.Contains(p.LastOutput(), fmt.Sprint(writes, " APPEND")) {
+			t.Errorf("node %d has read the whole loss", p.ID)
+		}
+	}
+	for name, snapshotBytes := range map[string]string{"whole log": "1gb", "truncated log": "1mb"} {
+		t.Run(name, func(t *testing.T) {
+			scenario.Simulate(t, func(t *testing.T) {
+				r := rollBack(t, 3, 2, meanwhile, "--snapshot-log-bytes", snapshotBytes)
+				r.fork()
+				awaitPartialCount(t, r.witnesses[0])
+			})
+		})
+	}
+	t.Run("archive", func(t *testing.T) {
+		scenario.Simulate(t, func(t *testing.T) {
+			r := rollBack(t, 1, 1, meanwhile, "--archive", filepath.Join(t.TempDir(), "archive"))
+			launch(r.all...)
+			awaitPartialCount(t, r.all[0])
+		})
+	})
+}
+
+func TestHaltRetriesReadingTheArchive(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		r := rollBack(t, 1, 1, nil, "--archive", filepath.Join(t.TempDir(), "archive"))
+		p := r.all[0]
+		launch(p)
+		awaitInLog(t, p, "The history has forked")
+		p.Machine().SetArchiveDown(true) // the node reads the commands at its next tick
+		awaitInLog(t, p, "failed to read the lost commands")
+		p.Machine().SetArchiveDown(false)
+		awaitInLog(t, p, "The lost commands are: 1 SET.")
 	})
 }
 
