@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/registry"
 	"redoubt/internal/redis/replication"
+	"redoubt/internal/redis/resp"
 )
 
 // Put inserts or replaces a row. It copies key and Value, and sets Version. A row that has expired already
@@ -221,7 +222,7 @@ func (tx *Txn) SwapDB(a, b int) {
 		x := tx.changeDB(a)
 		y := tx.changeDB(b)
 		*x, *y = *y, *x
-		tx.Internal().Replicas().Add("SWAPDB", replication.Int(int64(a)), replication.Int(int64(b)))
+		tx.Internal().Replicas().Add("SWAPDB", resp.Decimal(int64(a)), resp.Decimal(int64(b)))
 		tx.noteReplaced(a)
 		tx.noteReplaced(b)
 		if a != b {

@@ -16,8 +16,6 @@ func newCall(name string, args ...[]byte) fsm.Call {
 
 func formatUint(n uint64) []byte { return strconv.AppendUint(nil, n, 10) }
 
-func formatInt(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
-
 // isOption reports whether arg equals name, ignoring case. As in Redis, an argument ends at a NUL byte. Comparing
 // lengths excludes non-ASCII letters that fold to ASCII ones.
 func isOption(arg []byte, name string) bool {

@@ -43,7 +43,7 @@ var ErrNewCopy = resp.NewError("ERR a new copy is needed")
 // steps holds the head and the arguments of each step. The reply is the master's new offset; the call stops early when
 // the log entry is full.
 func StepsCall(turn uint64, master int, from int64, steps [][]byte) fsm.Call {
-	head := [][]byte{[]byte(StepsCommand), formatUint(turn), formatInt(int64(master)), formatInt(from)}
+	head := [][]byte{[]byte(StepsCommand), formatUint(turn), resp.Decimal(int64(master)), resp.Decimal(from)}
 	return fsm.Call{Args: slices.Concat(head, steps)}
 }
 

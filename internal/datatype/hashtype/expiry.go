@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/btree"
-	"redoubt/internal/redis/replication"
+	"redoubt/internal/redis/resp"
 )
 
 // A hash with datatype.FormTimes stores its field expiry times in one of two layouts.
@@ -249,7 +249,7 @@ func (h *Value) replicateExpiry(field []byte, at int64) {
 			to.Add("HSET", h.dict.Key, field, value)
 		}
 	default:
-		to.Add("HPEXPIREAT", h.dict.Key, replication.Int(h.dict.Store.ToClock(at)),
+		to.Add("HPEXPIREAT", h.dict.Key, resp.Decimal(h.dict.Store.ToClock(at)),
 			[]byte("FIELDS"), []byte("1"), field)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"math"
 	"strconv"
 
-	"redoubt/internal/redis/replication"
+	"redoubt/internal/redis/resp"
 )
 
 // This file reports changes to Redis replicas, in commands of Redis 7.0 that depend neither on time nor on blocks.
@@ -32,7 +32,7 @@ func (s *Value) replicateDelete(id ID) {
 // replicateTrim tells Redis replicas that the first n entries were removed.
 func (s *Value) replicateTrim(n int64) {
 	if to := s.store.Replicas().For(s.key); to != nil && n > 0 {
-		to.Add("XTRIM", s.key, []byte("MAXLEN"), replication.Int(s.Len()))
+		to.Add("XTRIM", s.key, []byte("MAXLEN"), resp.Decimal(s.Len()))
 	}
 }
 
@@ -63,7 +63,7 @@ func (g *Group) replicate(subcommand string, args ...[]byte) {
 
 func (g *Group) replicatePosition() {
 	if g.s.store.Replicas() != nil {
-		g.replicate("SETID", g.LastID.text(), []byte("ENTRIESREAD"), replication.Int(max(g.Read, -1)))
+		g.replicate("SETID", g.LastID.text(), []byte("ENTRIESREAD"), resp.Decimal(max(g.Read, -1)))
 	}
 }
 
@@ -77,8 +77,8 @@ func (c *Consumer) replicateDelivery(p Pending) {
 	s := c.g.s
 	if to := s.store.Replicas().For(s.key); to != nil {
 		to.Add("XCLAIM", s.key, c.g.Name, c.Name, []byte("0"), p.ID.text(),
-			[]byte("TIME"), replication.Int(s.store.ToClock(p.Time)),
-			[]byte("RETRYCOUNT"), replication.Int(int64(min(p.Count, math.MaxInt64))),
+			[]byte("TIME"), resp.Decimal(s.store.ToClock(p.Time)),
+			[]byte("RETRYCOUNT"), resp.Decimal(int64(min(p.Count, math.MaxInt64))),
 			[]byte("FORCE"), []byte("JUSTID"))
 	}
 }

@@ -263,5 +263,5 @@ func (o *output) use(db int) error {
 			return err
 		}
 	}
-	return o.send([]byte("SELECT"), rebuild.Decimal(int64(db)))
+	return o.send([]byte("SELECT"), resp.Decimal(int64(db)))
 }

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/internal/interop/rebuild"
 	"redoubt/internal/redis/redisreply"
+	"redoubt/internal/redis/resp"
 )
 
 const (
@@ -221,7 +222,7 @@ func (m *master) receiveKey(k keyInfo) (done bool, _ error) {
 	if !isDump {
 		return true, rebuild.String(m.out.send, k.name, value, expireAt)
 	}
-	return true, m.out.send([]byte("RESTORE"), k.name, rebuild.Decimal(expireAt), value,
+	return true, m.out.send([]byte("RESTORE"), k.name, resp.Decimal(expireAt), value,
 		[]byte("REPLACE"), []byte("ABSTTL"))
 }
 

@@ -16,7 +16,6 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/command/following"
-	"redoubt/internal/interop/rebuild"
 	"redoubt/internal/redis/redisreply"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/await"
@@ -112,7 +111,7 @@ func (l *link) psync(resume bool) error {
 	if resume {
 		id, next = l.master.ID, l.master.Offset+1
 	}
-	if err := l.write(resp.AppendCommand(nil, "PSYNC", []byte(id), rebuild.Decimal(next))); err != nil {
+	if err := l.write(resp.AppendCommand(nil, "PSYNC", []byte(id), resp.Decimal(next))); err != nil {
 		return err
 	}
 	reply, err := l.readLine()
@@ -186,7 +185,7 @@ func (l *link) receive(out *batcher) error {
 func (l *link) acknowledge() {
 	ack := []byte("\n")
 	if applied := l.applied.Load(); applied >= 0 {
-		ack = resp.AppendCommand(nil, "REPLCONF", []byte("ACK"), rebuild.Decimal(applied))
+		ack = resp.AppendCommand(nil, "REPLCONF", []byte("ACK"), resp.Decimal(applied))
 	}
 	_ = l.write(ack) // the next read fails as well
 }

@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/interop/remote"
 	"redoubt/internal/redis/rdb"
 	"redoubt/internal/redis/redisreply"
+	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/console"
 )
 
@@ -77,7 +78,7 @@ func (i *importer) Key(e *rdb.Entry) (err error) {
 	case write != nil:
 		err = write(i.send, e.Key, e.ExpireAt)
 	case v != nil && (len(e.Value) <= importPayload || v.Kind == rdb.Module):
-		err = i.send([]byte("RESTORE"), e.Key, rebuild.Decimal(e.ExpireAt), rdb.Seal(e.Value), []byte("REPLACE"),
+		err = i.send([]byte("RESTORE"), e.Key, resp.Decimal(e.ExpireAt), rdb.Seal(e.Value), []byte("REPLACE"),
 			[]byte("ABSTTL"))
 	case rdb.KindOf(e.Value) == rdb.String:
 		text, _ := rdb.AnyString(e.Value)
@@ -148,7 +149,7 @@ func (i *importer) use(db int) error {
 	}
 	i.db = db
 	i.key = nil
-	return i.send([]byte("SELECT"), rebuild.Decimal(int64(db)))
+	return i.send([]byte("SELECT"), resp.Decimal(int64(db)))
 }
 
 // Command implements aof.Handler. It fails, because the first pass found no commands in the file.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redoubt/internal/datatype/bloomtype"
+	"redoubt/internal/redis/resp"
 )
 
 // filter is like String, but for a Bloom filter.
@@ -25,7 +26,7 @@ func filter(to Send, key []byte, f *bloomtype.Serialised, at int64) error {
 
 // FilterHeader sends the command that creates a Bloom filter without any bit set.
 func FilterHeader(to Send, key []byte, h *bloomtype.Header) error {
-	return to([]byte("BF.LOADCHUNK"), key, Decimal(1), h.Append(nil))
+	return to([]byte("BF.LOADCHUNK"), key, resp.Decimal(1), h.Append(nil))
 }
 
 // FilterBits sends commands that fill a Bloom filter's bit array starting at offset. The bits must lie within one part
@@ -36,7 +37,7 @@ func FilterBits(to Send, key []byte, offset uint64, bits []byte) error {
 		if bytes.Count(piece, []byte{0}) == len(piece) {
 			continue
 		}
-		if err := to([]byte("BF.LOADCHUNK"), key, Decimal(int64(offset)+1), piece); err != nil {
+		if err := to([]byte("BF.LOADCHUNK"), key, resp.Decimal(int64(offset)+1), piece); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"redoubt/internal/redis/rdb"
+	"redoubt/internal/redis/resp"
 )
 
 // Send sends a command. The caller may reuse the arguments afterwards.
@@ -102,7 +103,7 @@ func ExpireAt(to Send, key []byte, at int64) error {
 	if at == 0 {
 		return nil
 	}
-	return to([]byte("PEXPIREAT"), key, Decimal(at))
+	return to([]byte("PEXPIREAT"), key, resp.Decimal(at))
 }
 
 // ExpireField sends the expiry time of a hash field, if the field has one.
@@ -110,7 +111,7 @@ func ExpireField(to Send, key, field []byte, at int64) error {
 	if at <= 0 {
 		return nil
 	}
-	return to([]byte("HPEXPIREAT"), key, Decimal(at), []byte("FIELDS"), []byte("1"), field)
+	return to([]byte("HPEXPIREAT"), key, resp.Decimal(at), []byte("FIELDS"), []byte("1"), field)
 }
 
 // writeCollection sends the elements of a list, set, sorted set or hash.
@@ -157,9 +158,6 @@ func scoreText(score float64) []byte {
 	}
 	return strconv.AppendFloat(nil, score, 'g', -1, 64)
 }
-
-// Decimal formats a number as an argument.
-func Decimal(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 
 // IDText formats the id of a stream entry as an argument.
 func IDText(id rdb.StreamID) []byte { return fmt.Appendf(nil, "%d-%d", id.MS, id.Seq) }

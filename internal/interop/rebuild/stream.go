@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"redoubt/internal/redis/rdb"
+	"redoubt/internal/redis/resp"
 )
 
 // Stream sends a stream: its entries, its counters and its groups. The key must not exist. XCLAIM can only make an
@@ -114,14 +115,14 @@ func (s *stream) deleteStandIns() error {
 	if err := b.End(); err != nil || s.leading == 0 {
 		return err
 	}
-	return s.to([]byte("XTRIM"), s.key, []byte("MAXLEN"), Decimal(int64(s.length)))
+	return s.to([]byte("XTRIM"), s.key, []byte("MAXLEN"), resp.Decimal(int64(s.length)))
 }
 
 // writeGroup sends a group with its consumers and their pending entries.
 func writeGroup(to Send, key []byte, g *rdb.Group) error {
 	create := [][]byte{[]byte("XGROUP"), []byte("CREATE"), key, g.Name, IDText(g.LastID)}
 	if g.EntriesRead >= 0 {
-		create = append(create, []byte("ENTRIESREAD"), Decimal(g.EntriesRead))
+		create = append(create, []byte("ENTRIESREAD"), resp.Decimal(g.EntriesRead))
 	}
 	if err := to(create...); err != nil {
 		return err
@@ -145,7 +146,7 @@ func writeGroup(to Send, key []byte, g *rdb.Group) error {
 			}
 			claim = append(claim, IDText(next.ID))
 		}
-		claim = append(claim, []byte("TIME"), Decimal(p.Delivered), []byte("RETRYCOUNT"),
+		claim = append(claim, []byte("TIME"), resp.Decimal(p.Delivered), []byte("RETRYCOUNT"),
 			strconv.AppendUint(nil, p.Count, 10),
 			[]byte("FORCE"), []byte("JUSTID"))
 		if err := to(claim...); err != nil {
@@ -163,7 +164,7 @@ func writeReleased(to Send, key []byte, g *rdb.Group) error {
 		for ; len(rest) > 0 && len(ids) < batchArgs && g.Pending[rest[0]].Count == count; rest = rest[1:] {
 			ids = append(ids, IDText(g.Pending[rest[0]].ID))
 		}
-		head := [][]byte{[]byte("XNACK"), key, g.Name, []byte("FAIL"), []byte("IDS"), Decimal(int64(len(ids)))}
+		head := [][]byte{[]byte("XNACK"), key, g.Name, []byte("FAIL"), []byte("IDS"), resp.Decimal(int64(len(ids)))}
 		tail := [][]byte{[]byte("RETRYCOUNT"), strconv.AppendUint(nil, min(count, math.MaxInt64), 10), []byte("FORCE")}
 		if err := to(slices.Concat(head, ids, tail)...); err != nil {
 			return err

@@ -2,7 +2,6 @@ package replication
 
 import (
 	"slices"
-	"strconv"
 
 	"redoubt/internal/redis/resp"
 )
@@ -83,7 +82,7 @@ func (e *Encoder) AddMeasured(counted int64, name string, args ...[]byte) {
 	}
 	if e.selected != e.db {
 		e.selected = e.db
-		e.out = resp.AppendCommand(e.out, "SELECT", Int(int64(e.db)))
+		e.out = resp.AppendCommand(e.out, "SELECT", resp.Decimal(int64(e.db)))
 	}
 	e.commands++
 	e.out = resp.AppendCommand(slices.Grow(e.out, size), name, args...)
@@ -146,6 +145,3 @@ func (e *Encoder) Take(s *State, index uint64) Segment {
 	}
 	return taken
 }
-
-// Int formats an argument.
-func Int(n int64) []byte { return strconv.AppendInt(nil, n, 10) }

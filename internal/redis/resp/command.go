@@ -1,6 +1,12 @@
 package resp
 
-import "io"
+import (
+	"io"
+	"strconv"
+)
+
+// Decimal formats an integer as a command argument.
+func Decimal(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 
 // AppendCommand appends a command in the form that clients send: an array of bulk strings.
 func AppendCommand[S string | []byte](dst []byte, name S, args ...[]byte) []byte {

@@ -74,10 +74,9 @@ const nameMax = 256
 
 // append appends the encoded VerbBegin call.
 func (b Begin) append(dst []byte) []byte {
-	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 	args := [][]byte{
-		[]byte(VerbBegin), number(int64(b.Mode)), number(int64(b.Wait)), number(b.Author), number(int64(b.DB)),
-		[]byte(b.Addr), []byte(b.Name[:min(len(b.Name), nameMax)]),
+		[]byte(VerbBegin), resp.Decimal(int64(b.Mode)), resp.Decimal(int64(b.Wait)), resp.Decimal(b.Author),
+		resp.Decimal(int64(b.DB)), []byte(b.Addr), []byte(b.Name[:min(len(b.Name), nameMax)]),
 	}
 	if b.Router != 0 {
 		args = append(args, strconv.AppendUint(nil, b.Router, 10))

@@ -187,7 +187,7 @@ func (f *Family) fetch(c Client, member uint64, at replication.Position) []byte 
 	client, answer := relay.Describe(c.Conn()), make(chan []byte, 1)
 	go func() {
 		reply, _ := relay.Ask(f.Engine, member, client,
-			[]byte("PSYNC"), []byte(at.ID.String()), replication.Int(at.Offset+1))
+			[]byte("PSYNC"), []byte(at.ID.String()), resp.Decimal(at.Offset+1))
 		answer <- reply.Bytes
 	}()
 	select {
