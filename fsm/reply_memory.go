@@ -19,9 +19,9 @@ const (
 	// The first listWideBytes of a ReplyList are ordinary replies. Further elements are packed, and take
 	// packedReplyBytes each besides their text.
 	listWideBytes, packedReplyBytes = 1 << 20, 16
-	// listSharedMax is how many short elements of a ReplyList may refer to their pages. Further ones are copied,
-	// because each element may keep a whole page in memory.
-	listSharedMax = 1000
+	// sharedElementsMax is how many short elements in the replies to a request may refer to their pages. Further ones
+	// are copied, because each element may keep a whole page in memory.
+	sharedElementsMax = 1000
 	// loggedWholeMax is roughly the largest reply that a call in the log builds in memory if it could stream. It is
 	// higher than replyWholeMax, because the log has to wait for the write buffers before a reply can be streamed.
 	loggedWholeMax = 4 << 20
@@ -202,7 +202,7 @@ func (l *ReplyList) add(r *resp.Reply) {
 	if l.bytes >= listWideBytes { // from here on the reply is a resp.Stream on all nodes, which no command inspects
 		each, kept = packedReplyBytes, l.tx.wantsElements()
 	}
-	if each == replyBytes && l.count >= listSharedMax && len(r.Bytes) < btree.PageBytes && !l.kept.Copies(r) {
+	if each == replyBytes && r.Bytes != nil && len(r.Bytes) < btree.PageBytes && !l.kept.Copies(r) && !l.mayShare() {
 		r.Bytes = bytes.Clone(r.Bytes)
 	}
 	l.count, l.bytes = l.count+1, l.bytes+sizeOfReply(r, each)
@@ -212,6 +212,16 @@ func (l *ReplyList) add(r *resp.Reply) {
 	if kept {
 		l.kept.Add(r)
 	}
+}
+
+// mayShare reports whether the next element may refer to its page. A script's lists count separately, because each is
+// released as soon as the script has converted it.
+func (l *ReplyList) mayShare() bool {
+	if l.tx.replies.inScript {
+		return l.count < sharedElementsMax
+	}
+	l.tx.request.sharedElements++
+	return l.tx.request.sharedElements <= sharedElementsMax
 }
 
 // wantsElements reports whether the elements of a long reply will be used on this node.

@@ -304,6 +304,8 @@ type requestInput struct {
 	quota     replyQuota
 	call      int // index of the current call
 
+	sharedElements int // see ReplyList.mayShare
+
 	atomic        bool
 	marked        bool // the current call has the mark of a transaction
 	clock         func() int64
