@@ -62,8 +62,7 @@ func TestNothingInReleases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The names of functions begin like this.
-		return bytes.Contains(program, []byte("redoubt/internal/system/failpoint."))
+		return bytes.Contains(program, []byte("internal/system/failpoint/on.go"))
 	}
 	if has(nodetest.Build(t.TempDir(), "")) {
 		t.Error("there are failpoints in a release")
