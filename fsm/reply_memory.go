@@ -202,8 +202,11 @@ func (l *ReplyList) add(r *resp.Reply) {
 	if l.bytes >= listWideBytes { // from here on the reply is a resp.Stream on all nodes, which no command inspects
 		each, kept = packedReplyBytes, l.tx.wantsElements()
 	}
-	if each == replyBytes && r.Bytes != nil && len(r.Bytes) < btree.PageBytes && !l.kept.Copies(r) && !l.mayShare() {
-		r.Bytes = bytes.Clone(r.Bytes)
+	if each == replyBytes && r.Bytes != nil && len(r.Bytes) < btree.PageBytes && !l.kept.Copies(r) {
+		l.tx.request.sharedElements++
+		if l.tx.request.sharedElements > sharedElementsMax {
+			r.Bytes = bytes.Clone(r.Bytes)
+		}
 	}
 	l.count, l.bytes = l.count+1, l.bytes+sizeOfReply(r, each)
 	if l.bytes+l.tx.replies.used(true) > l.unchecked {
@@ -212,16 +215,6 @@ func (l *ReplyList) add(r *resp.Reply) {
 	if kept {
 		l.kept.Add(r)
 	}
-}
-
-// mayShare reports whether the next element may refer to its page. A script's lists count separately, because each is
-// released as soon as the script has converted it.
-func (l *ReplyList) mayShare() bool {
-	if l.tx.replies.inScript {
-		return l.count < sharedElementsMax
-	}
-	l.tx.request.sharedElements++
-	return l.tx.request.sharedElements <= sharedElementsMax
 }
 
 // wantsElements reports whether the elements of a long reply will be used on this node.

@@ -304,7 +304,7 @@ type requestInput struct {
 	quota     replyQuota
 	call      int // index of the current call
 
-	sharedElements int // see ReplyList.mayShare
+	sharedElements int // see sharedElementsMax
 
 	atomic        bool
 	marked        bool // the current call has the mark of a transaction
