@@ -20,7 +20,7 @@ type epochList struct {
 func epochsDir(line ClusterID) string { return line.String() + "/epochs/" }
 
 // ReadTimeline returns the epoch history of an archived log. It has no epochs if their list is missing, damaged or
-// outdated.
+// provably outdated.
 func ReadTimeline(ctx context.Context, store objectstore.Store, line ClusterID) (t history.Timeline, _ error) {
 	var end Segment
 	for s, err := range listSegments(ctx, store, line, "") {

@@ -157,47 +157,34 @@ func parseHead(line []byte) (h head) {
 	return h
 }
 
-// readHead returns a segment's header line, which is not encrypted. The checksum that covers it is at the end of the
-// object, so readHead reads all of that, but keeps none of it.
+// readHead returns a segment's header line, which is not encrypted. It reads the whole object, because the checksum
+// that covers the line is at the end.
 func readHead(ctx context.Context, store objectstore.Store, name string) (head, error) {
-	const headMax = 64
-	object, size, err := store.Get(ctx, name)
+	object, err := objectstore.ReadAll(ctx, store, name)
 	if err != nil {
 		return head{}, getError(name, err)
 	}
-	defer object.Close()
-	r := bufio.NewReader(object)
-	line, _ := r.Peek(headMax) // an error recurs below, unless the object is just short
-	h := parseHead(line)
-	if err := verifyChecksum(name, r, size); err != nil {
-		return head{}, err
-	}
-	return h, nil
+	h, _, err := splitSegment(name, object)
+	return h, err
 }
 
-// verifyChecksum reads a segment object of the given size, and compares it with its trailing checksum.
-func verifyChecksum(name string, object io.Reader, size int64) error {
-	sum := crc32.New(castagnoli)
-	if _, err := io.CopyN(sum, object, size-crc32.Size); err != nil {
-		return getError(name, err)
+// splitSegment verifies the checksum of an object, and returns its header and body.
+func splitSegment(name string, object []byte) (head, []byte, error) {
+	end := len(object) - crc32.Size
+	if end < 0 || crc32.Checksum(object[:end], castagnoli) != binary.BigEndian.Uint32(object[end:]) {
+		return head{}, nil, fmt.Errorf("%s is %w: wrong checksum", name, ErrDamaged)
 	}
-	stored, err := io.ReadAll(object)
-	if err == nil && !bytes.Equal(stored, sum.Sum(nil)) {
-		return fmt.Errorf("%s is %w: wrong checksum", name, ErrDamaged)
-	}
-	return getError(name, err)
+	line, body, _ := bytes.Cut(object[:end], []byte("\n"))
+	return parseHead(line), body, nil
 }
 
-// segmentBody verifies the checksum of an object, and returns its body.
+// segmentBody returns the body of an intact object in a known format.
 func segmentBody(name string, object []byte) ([]byte, error) {
-	if err := verifyChecksum(name, bytes.NewReader(object), int64(len(object))); err != nil {
-		return nil, err
+	h, body, err := splitSegment(name, object)
+	if h.format > format {
+		return nil, newerError(name, h.format)
 	}
-	line, body, _ := bytes.Cut(object[:len(object)-crc32.Size], []byte("\n"))
-	if found := parseHead(line).format; found > format {
-		return nil, newerError(name, found)
-	}
-	return body, nil
+	return body, err
 }
 
 // decodeSegment decodes the entries and state hashes in the object for segment s.
