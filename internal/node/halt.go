@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// lostBytesMax limits how much of the lost log a halted node reads. It must suit the smallest node.
+	// A halted node stops reading the lost log after lostBytesMax, which must suit the smallest node.
 	lostBytesMax = 4 << 20
 	// lostNamesMax is how many command names a halt message lists.
 	lostNamesMax = 10
@@ -42,12 +42,14 @@ func (n *Node) explainHalts(ctx context.Context) {
 		var err error
 		halt.Commands, err = n.describeLostCommands(ctx, current)
 		n.group.ExplainHalt(halt)
+		if err != nil {
+			n.cfg.Logger.Warn("failed to read the lost commands", zap.Error(err))
+		}
 		if err == nil || archive.IsLoss(err) || errors.Is(err, archive.ErrIdentity) { // another attempt would not help
 			explained = current
 			backoff = await.Backoff{}
 			continue
 		}
-		n.cfg.Logger.Warn("failed to read the lost commands", zap.Error(err))
 		await.Sleep(ctx, backoff.Next(time.Second, time.Minute))
 	}
 }
@@ -97,12 +99,9 @@ func (n *Node) tallyArchive(ctx context.Context, tally *commandTally, first, las
 			size += s.Bytes
 		}
 		if size > lostBytesMax {
-			last = min(last, s.First-1)
+			last = min(last, s.Last)
 			break
 		}
-	}
-	if first > last {
-		return nil
 	}
 	for chunk, err := range h.Read(ctx, first, last) {
 		if err := errors.Join(err, tally.add(chunk.Entries)); err != nil {

@@ -401,9 +401,9 @@ func TestHaltCountsTheLostCommands(t *testing.T) {
 
 // A node reads only the start of a long loss, and a witness may have truncated its log.
 func TestHaltCountsPartOfALargeLoss(t *testing.T) {
-	const writes = 12
+	const writes = 3
 	meanwhile := func(c *nodetest.Cluster) {
-		value := make([]byte, 1<<20)
+		value := make([]byte, 5<<20)
 		for range writes {
 			_, _ = rand.Read(value) // never fails
 			c.Leader().MustDo("APPEND", "large", string(value))
