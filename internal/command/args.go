@@ -36,12 +36,9 @@ func isOption(arg []byte, name string) bool {
 	return true
 }
 
-// parseInt parses a 64-bit integer. Like Redis it accepts only the form that formatInt prints: no "+1", " 1"
+// parseInt parses a 64-bit integer. Like Redis it accepts only the form that resp.Decimal prints: no "+1", " 1"
 // or "01".
 func parseInt(b []byte) (int64, bool) { return fsm.ParseInt(b) }
-
-// formatInt prints an integer in decimal digits.
-func formatInt(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 
 // addInts adds two integers. ok is false if the sum is out of range.
 func addInts(a, b int64) (sum int64, ok bool) {

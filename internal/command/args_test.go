@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"redoubt/internal/redis/resp"
 )
 
 func TestParseInt(t *testing.T) {
@@ -14,7 +16,7 @@ func TestParseInt(t *testing.T) {
 		if got, ok := parseInt([]byte(text)); !ok || got != n {
 			t.Errorf("%s: got %d, %v", text, got, ok)
 		}
-		if got := string(formatInt(n)); got != text {
+		if got := string(resp.Decimal(n)); got != text {
 			t.Errorf("format %d: got %s", n, got)
 		}
 	}

@@ -334,7 +334,7 @@ func customCommands(t *versionTable) []Spec {
 
 // SetCommandsCall returns the call that enables custom commands up to version.
 func SetCommandsCall(version uint32) fsm.Call {
-	return fsm.Call{Args: [][]byte{[]byte("SETCOMMANDS"), formatInt(int64(version))}}
+	return fsm.Call{Args: [][]byte{[]byte("SETCOMMANDS"), resp.Decimal(int64(version))}}
 }
 
 // CommandsTooNew returns the error for a binary that lacks custom commands its cluster has enabled.

@@ -31,7 +31,7 @@ func TestProgramShadowsLaterCommands(t *testing.T) {
 			for _, call := range [][]string{
 				{name, "k"}, {strings.ToLower(name), "k"}, {name},
 				{"EVAL", "return redis.call(ARGV[1], 'k')", "0", name},
-				{"SESSION", "OPEN", "s"}, {"ONCE", "s", string(formatInt(int64(version))), "0", name, "k"},
+				{"SESSION", "OPEN", "s"}, {"ONCE", "s", string(resp.Decimal(int64(version))), "0", name, "k"},
 				{"EVAL", "return redis.call('command', 'info', ARGV[1])", "0", name},
 				{"EVAL", "return redis.call('command', 'getkeys', ARGV[1], 'k')", "0", name},
 				{"ACL", "SETUSER", "bob", "reset", "on", "~k", "+" + name}, {"ACL", "DRYRUN", "bob", name, "k"},
@@ -43,7 +43,7 @@ func TestProgramShadowsLaterCommands(t *testing.T) {
 			}
 		}
 		lines = append(lines, string(m.table.CommandReply(bytesOf("COMMAND", "DOCS", name)).Append(nil, 3)),
-			string(formatInt(int64(len(m.table.Prefetches(bytesOf(name, "k")))))))
+			string(resp.Decimal(int64(len(m.table.Prefetches(bytesOf(name, "k")))))))
 		namesAndLengths := regexp.MustCompile(`(?i)\$\d+|['\n]` + regexp.QuoteMeta(name) + `['\r]`)
 		for i := range lines {
 			lines[i] = namesAndLengths.ReplaceAllString(lines[i], "_")

@@ -69,7 +69,7 @@
 //			return bad
 //		}
 //		... // check everything before the first write
-//		h.Update(args[2], formatInt(sum))
+//		h.Update(args[2], resp.Decimal(sum))
 //		h.Save()
 //		tx.Notify(fsm.EventHash, "hincrby", args[1])
 //		return resp.NewInt(sum)

@@ -2,7 +2,6 @@ package command
 
 import (
 	"iter"
-	"strconv"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
@@ -94,7 +93,7 @@ func (t *Table) OriginOf(call fsm.Call, d *fsm.Draft, settings fsm.Settings) [][
 		spec.NeedsVersion(call.Args) > gate.First { // Redis 7.0 lacks the later options
 		return nil
 	}
-	return append([][]byte{formatInt(int64(call.DB))}, spec.effects.callFor(call.Args)...)
+	return append([][]byte{resp.Decimal(int64(call.DB))}, spec.effects.callFor(call.Args)...)
 }
 
 // DropDraftCall returns the call that deletes the pieces of a draft.
@@ -107,7 +106,7 @@ func DropDraftCall(name []byte, db int) fsm.Call {
 func HoldKeysCall(name []byte, keys []fsm.Watched) fsm.Call {
 	args := [][]byte{[]byte("HOLDKEYS"), name}
 	for i := range keys {
-		args = append(args, strconv.AppendInt(nil, int64(keys[i].DB), 10), keys[i].Key)
+		args = append(args, resp.Decimal(int64(keys[i].DB)), keys[i].Key)
 	}
 	return fsm.Call{Args: args}
 }

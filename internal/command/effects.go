@@ -128,7 +128,7 @@ func asCountedPop(at int, firstEnd, secondEnd, firstName, secondName string) fun
 		if first {
 			name = firstName
 		}
-		return [][]byte{[]byte(name), reply.Elems[0].Bytes, formatInt(count)}
+		return [][]byte{[]byte(name), reply.Elems[0].Bytes, resp.Decimal(count)}
 	}
 }
 
@@ -146,14 +146,14 @@ func asPersistedBitField(args [][]byte, reply resp.Reply) [][]byte {
 			lastBit = max(lastBit, op.offset+op.width-1)
 		}
 	}
-	return [][]byte{[]byte("SETBIT"), args[1], formatInt(lastBit), []byte("0")}
+	return [][]byte{[]byte("SETBIT"), args[1], resp.Decimal(lastBit), []byte("0")}
 }
 
 // asMultiPop rewrites a blocking pop whose keys precede its timeout.
 func asMultiPop(name, end string) func(args [][]byte) [][]byte {
 	return func(args [][]byte) [][]byte {
 		keys := args[1 : len(args)-1]
-		return slices.Concat([][]byte{[]byte(name), formatInt(int64(len(keys)))}, keys, [][]byte{[]byte(end)})
+		return slices.Concat([][]byte{[]byte(name), resp.Decimal(int64(len(keys)))}, keys, [][]byte{[]byte(end)})
 	}
 }
 

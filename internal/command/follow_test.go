@@ -262,7 +262,7 @@ func TestScriptsOfTheSource(t *testing.T) {
 	const text = "redis.call('rpush','l',math.random(1000000))"
 	m.steps(sent("EVAL " + text + " 0")...)
 	for i := range fsm.RanScriptsMax + 1 {
-		m.write("EVAL", "return "+string(formatInt(int64(i))), "0")
+		m.write("EVAL", "return "+string(resp.Decimal(int64(i))), "0")
 	}
 	m.steps(sent("EVALSHA " + hexSHA(sha1.Sum([]byte(text))) + " 0")...)
 	m.expect("LRANGE l 0 -1", "*2\r\n$6\r\n170829\r\n$6\r\n170829") // the first number after srand48(0)

@@ -388,7 +388,7 @@ func cmdHIncrBy(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if !ok {
 		return errOverflow
 	}
-	h.Update(args[2], formatInt(sum))
+	h.Update(args[2], resp.Decimal(sum))
 	h.Save()
 	tx.Notify(fsm.EventHash, "hincrby", args[1])
 	return resp.NewInt(sum)

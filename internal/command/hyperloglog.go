@@ -252,8 +252,8 @@ func HLLSelfTest() resp.Reply {
 		hyperloglog.MarkStale(value)
 		count, err := hyperloglog.Count(value, gate.SaturatedCount)
 		if off := max(count, n) - min(count, n); err != nil || off > 1+n/20 {
-			return resp.NewError("TESTFAILED Too big error. card:" + string(formatInt(int64(n))) +
-				" abserr:" + string(formatInt(int64(off))))
+			return resp.NewError("TESTFAILED Too big error. card:" + string(resp.Decimal(int64(n))) +
+				" abserr:" + string(resp.Decimal(int64(off))))
 		}
 	}
 	return resp.OK

@@ -3,7 +3,6 @@ package command
 import (
 	"math"
 	"slices"
-	"strconv"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
@@ -123,7 +122,7 @@ func SeenCall(c Consumer, at int64) fsm.Call {
 	return fsm.Call{
 		DB: c.DB,
 		Args: [][]byte{
-			[]byte("NODE|SEEN"), []byte(c.Key), []byte(c.Group), []byte(c.Name), strconv.AppendInt(nil, at, 10),
+			[]byte("NODE|SEEN"), []byte(c.Key), []byte(c.Group), []byte(c.Name), resp.Decimal(at),
 		},
 	}
 }

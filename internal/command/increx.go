@@ -198,7 +198,7 @@ func (n *intIncrement) apply(text []byte, saturate bool) ([]byte, resp.Reply) {
 	if (applied < 0) != (sum < old) {
 		return nil, errAppliedOverflow
 	}
-	return formatInt(sum), resp.ArrayOf(resp.NewInt(sum), resp.NewInt(applied))
+	return resp.Decimal(sum), resp.ArrayOf(resp.NewInt(sum), resp.NewInt(applied))
 }
 
 type floatIncrement struct{ by, lower, upper *big.Float }

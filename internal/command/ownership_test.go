@@ -45,8 +45,8 @@ func (m *machine) own(state string) {
 	if state == "awaited" || state == "away" {
 		size = m.tagSize()
 	}
-	m.expect("OWN "+state+" "+string(formatInt(size.Rows))+" "+string(formatInt(size.Expires))+" "+
-		string(formatInt(size.Bytes)), "+OK")
+	m.expect("OWN "+state+" "+string(resp.Decimal(size.Rows))+" "+string(resp.Decimal(size.Expires))+" "+
+		string(resp.Decimal(size.Bytes)), "+OK")
 }
 
 // snapshot returns the current state, which is released when the test ends.
@@ -226,7 +226,7 @@ func TestFrozenRowsAreNotEvicted(t *testing.T) {
 	for _, state := range []string{"away", "fenced"} {
 		m := newShard(t)
 		m.fillTag()
-		version := string(formatInt(m.request("VERSION", tagKeys[0]).Int))
+		version := string(resp.Decimal(m.request("VERSION", tagKeys[0]).Int))
 		m.expect("SET a 1", "+OK", "SETCONFIG ALWAYS maxmemory 1 maxmemory-policy allkeys-random", "+OK")
 		m.own(state)
 		picked, err := m.fsm.EvictionCandidates(new(fsm.EvictionCursor), 1, 1<<20, 100)
@@ -248,7 +248,7 @@ func TestEvictionAcrossSlots(t *testing.T) {
 		call := "EVICT"
 		for _, key := range []string{"a", "t", "b"} {
 			m.expect("SET "+key+" 1", "+OK")
-			call += " " + key + " " + string(formatInt(m.request("VERSION", key).Int))
+			call += " " + key + " " + string(resp.Decimal(m.request("VERSION", key).Int))
 		}
 		m.expect("SETCONFIG ALWAYS maxmemory 1 maxmemory-policy allkeys-random", "+OK")
 		m.own(state)

@@ -54,7 +54,7 @@ func isFenced(tx *fsm.Txn) bool {
 
 // AdmitReplicaCall returns the call that runs replication.State.Admit. The reply is OK or an error.
 func AdmitReplicaCall(id string, offset int64) fsm.Call {
-	return fsm.Call{Args: [][]byte{[]byte("NODE|PSYNC"), []byte(id), formatInt(offset)}}
+	return fsm.Call{Args: [][]byte{[]byte("NODE|PSYNC"), []byte(id), resp.Decimal(offset)}}
 }
 
 func cmdAdmitReplica(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -137,9 +137,9 @@ func cmdReplicaFile(tx *fsm.Txn, args [][]byte) resp.Reply {
 			w := rdb.NewWriter(out, state.Target.Format(tx.FieldsExpire()), tx.ToClock(tx.Now()))
 			// A replica that saves the file unchanged recovers its replication position from these fields after a
 			// restart.
-			w.Aux("repl-stream-db", formatInt(state.StartDB()))
+			w.Aux("repl-stream-db", resp.Decimal(state.StartDB()))
 			w.Aux("repl-id", []byte(state.ID.String()))
-			w.Aux("repl-offset", formatInt(state.Offset))
+			w.Aux("repl-offset", resp.Decimal(state.Offset))
 			exportLibraries(tx, w)
 			exportDatabases(tx, w)
 			w.End()

@@ -53,7 +53,7 @@ func (c *scriptCall) microseconds() int64 {
 }
 
 func timeReply(us int64) resp.Reply {
-	return resp.ArrayOf(resp.NewBulk(formatInt(us/1e6)), resp.NewBulk(formatInt(us%1e6)))
+	return resp.ArrayOf(resp.NewBulk(resp.Decimal(us/1e6)), resp.NewBulk(resp.Decimal(us%1e6)))
 }
 
 // TimeCall returns the call that evaluates TIME at its position in a transaction. It is treated as an empty script, so

@@ -154,7 +154,7 @@ func pendingSummary(g *fsm.StreamGroup) resp.Reply {
 	consumers := make([]resp.Reply, 0, min(int64(len(listed)), count))
 	for _, c := range listed {
 		if c.Pending > 0 {
-			consumers = append(consumers, resp.ArrayOf(resp.NewBulk(c.Name), resp.NewBulk(formatInt(c.Pending))))
+			consumers = append(consumers, resp.ArrayOf(resp.NewBulk(c.Name), resp.NewBulk(resp.Decimal(c.Pending))))
 		}
 	}
 	return resp.ArrayOf(resp.NewInt(count), idReply(first), idReply(g.LastPending()), resp.NewArray(consumers))

@@ -83,7 +83,8 @@ func (o *xreadArgs) deliveredReply(e fsm.StreamEntry, idle int64, count uint64) 
 // ClaimableInCall returns a call that reports how many milliseconds remain until XREADGROUP with CLAIM may find a
 // claimable entry. The reply is 0 if it may find one now, or NothingPending.
 func ClaimableInCall(db int, key string, group []byte, minIdle int64) fsm.Call {
-	return fsm.Call{DB: db, Args: [][]byte{[]byte("CLAIMABLEIN"), []byte(key), group, formatInt(minIdle)}, Read: true}
+	args := [][]byte{[]byte("CLAIMABLEIN"), []byte(key), group, resp.Decimal(minIdle)}
+	return fsm.Call{DB: db, Args: args, Read: true}
 }
 
 // NothingPending is the reply to ClaimableInCall for a group without pending entries.

@@ -789,7 +789,7 @@ func increment(tx *fsm.Txn, key []byte, by int64) resp.Reply {
 	if !ok {
 		return errOverflow
 	}
-	putSharedString(tx, key, formatInt(sum), keepExpiry(row))
+	putSharedString(tx, key, resp.Decimal(sum), keepExpiry(row))
 	tx.Notify(fsm.EventString, "incrby", key)
 	return resp.NewInt(sum)
 }

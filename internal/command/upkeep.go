@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"redoubt/fsm"
+	"redoubt/internal/redis/resp"
 )
 
 // Upkeep commands are those that any leader would log again, so that losing them is harmless. Even an idle cluster
@@ -12,12 +13,12 @@ const sweepExpired, setUnitMB = "SWEEPEXPIRED", "SETUNITMB"
 
 // SweepCall returns the call that deletes up to limit expired keys.
 func SweepCall(limit int64) fsm.Call {
-	return fsm.Call{Args: [][]byte{[]byte(sweepExpired), formatInt(limit)}}
+	return fsm.Call{Args: [][]byte{[]byte(sweepExpired), resp.Decimal(limit)}}
 }
 
 // SetUnitMBCall returns the call that sets how many megabytes a call or a transaction may change: see fsm/unit.go.
 func SetUnitMBCall(n uint32) fsm.Call {
-	return fsm.Call{Args: [][]byte{[]byte(setUnitMB), formatInt(int64(n))}}
+	return fsm.Call{Args: [][]byte{[]byte(setUnitMB), resp.Decimal(int64(n))}}
 }
 
 // upkeepMax is the largest payload that IsUpkeep inspects, which avoids decoding large writes.

@@ -40,7 +40,7 @@ var versionCommands = []Spec{
 
 // SetVersionCall returns the call that raises the cluster version in the state. All members must know it.
 func SetVersionCall(version uint32) fsm.Call {
-	return fsm.Call{Args: [][]byte{[]byte("SETVERSION"), formatInt(int64(version))}}
+	return fsm.Call{Args: [][]byte{[]byte("SETVERSION"), resp.Decimal(int64(version))}}
 }
 
 func cmdSetVersion(tx *fsm.Txn, args [][]byte) resp.Reply {

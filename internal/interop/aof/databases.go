@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"redoubt/fsm"
+	"redoubt/internal/redis/resp"
 )
 
 // databases maps database numbers in the files to those of the replay keyspace. Numbers are preserved where possible,
@@ -41,7 +42,7 @@ func (d *databases) place(db int, args [][]byte) (_ int, err error) {
 		if n, err = d.assign(n); err != nil {
 			return 0, err
 		}
-		args[i] = strconv.AppendInt(nil, int64(n), 10)
+		args[i] = resp.Decimal(int64(n))
 	}
 	if db, err = d.assign(db); err != nil {
 		return 0, err

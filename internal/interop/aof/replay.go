@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"strconv"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -132,7 +131,7 @@ func (r *Replay) Key(e *rdb.Entry) error {
 	if err := r.Command(e.DB, args); err != nil || e.ExpireAt == 0 {
 		return err
 	}
-	return r.Command(e.DB, [][]byte{[]byte("PEXPIREAT"), e.Key, strconv.AppendInt(nil, e.ExpireAt, 10)})
+	return r.Command(e.DB, [][]byte{[]byte("PEXPIREAT"), e.Key, resp.Decimal(e.ExpireAt)})
 }
 
 // Library implements Handler.

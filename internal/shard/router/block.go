@@ -2,7 +2,6 @@ package router
 
 import (
 	"context"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -296,7 +295,7 @@ func (d dialer) unblock(ctx context.Context, at shard.ID, id int64, fail bool) b
 	if fail {
 		reason = "ERROR"
 	}
-	p.send(nil, control(VerbUnblock, strconv.AppendInt(nil, id, 10), []byte(reason)))
+	p.send(nil, control(VerbUnblock, resp.Decimal(id), []byte(reason)))
 	return p.readShort().Int == 1
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
-	"strconv"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
@@ -73,7 +72,7 @@ func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
 	}
 	if how.counted {
 		for _, p := range parts {
-			p.Args[1] = strconv.AppendInt(nil, int64(len(p.keys)), 10)
+			p.Args[1] = resp.Decimal(int64(len(p.keys)))
 			p.Args = append(p.Args, options...)
 		}
 	}

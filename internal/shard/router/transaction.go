@@ -246,7 +246,7 @@ func appendTransaction(calls [][][]byte, db int, queue []Call) (all [][][]byte, 
 	for i, call := range queue {
 		if call.DB != db {
 			db = call.DB
-			calls = append(calls, [][]byte{[]byte("SELECT"), strconv.AppendInt(nil, int64(db), 10)})
+			calls = append(calls, [][]byte{[]byte("SELECT"), resp.Decimal(int64(db))})
 			selects = append(selects, i+len(selects))
 		}
 		calls = append(calls, call.Args)

@@ -4,7 +4,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -230,7 +229,7 @@ func (f *Family) actElsewhere(c Client, args [][]byte, ids []int64) (count int64
 	if ids != nil && shards != nil {
 		lookup := [][]byte{[]byte("CLIENT"), []byte("LIST"), []byte("ID")}
 		for _, id := range ids {
-			lookup = append(lookup, strconv.AppendInt(nil, id, 10))
+			lookup = append(lookup, resp.Decimal(id))
 		}
 		lines, at := f.gather(c, lookup, &clientlist.Filter{IDs: ids})
 		if slices.ContainsFunc(ids, func(id int64) bool { return strings.Count(lines[id], "\n") > 1 }) {

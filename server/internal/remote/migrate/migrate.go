@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
-	"strconv"
 	"time"
 
 	"redoubt/internal/command"
@@ -105,7 +104,7 @@ func (s *Source) deleteKeys(keys []movedKey) (changed [][]byte, failure resp.Rep
 	}
 	args := [][]byte{[]byte("MIGRATEDEL")}
 	for _, k := range keys {
-		args = append(args, k.key, strconv.AppendInt(nil, k.version, 10))
+		args = append(args, k.key, resp.Decimal(k.version))
 	}
 	reply, failure := s.Call(false, args...)
 	if failure.IsError() {
@@ -181,14 +180,14 @@ func setupCalls(m *command.Migration) (calls [][][]byte) {
 	if m.Auth != nil {
 		calls = append(calls, append([][]byte{[]byte("AUTH")}, m.Auth...))
 	}
-	return append(calls, [][]byte{[]byte("SELECT"), strconv.AppendInt(nil, m.DB, 10)})
+	return append(calls, [][]byte{[]byte("SELECT"), resp.Decimal(m.DB)})
 }
 
 // restoreCalls returns all calls for the target.
 func restoreCalls(m *command.Migration, keys []movedKey) [][][]byte {
 	calls := setupCalls(m)
 	for _, k := range keys {
-		words := [][]byte{[]byte("RESTORE"), k.key, strconv.AppendInt(nil, k.ttl, 10), k.payload}
+		words := [][]byte{[]byte("RESTORE"), k.key, resp.Decimal(k.ttl), k.payload}
 		if m.Replace {
 			words = append(words, []byte("REPLACE"))
 		}
