@@ -262,7 +262,7 @@ var plantedBugs = []struct {
 const (
 	staleCache = `tracked:\S+ is wrong, or stale|did not invalidate its cache|was not invalidated`
 	wrongCount = `applied twice|applied, but refused|wrong count|acknowledged and lost|transfers can have run`
-	staleRead  = `the counter went back|not linearizable|is wrong, or stale|missed a transfer`
+	staleRead  = `the counter went back|not linearizable|is wrong, or stale|missed a transfer|exceeded max-staleness`
 )
 
 func plantedMutants() (mutants []mutant.Mutant) {
