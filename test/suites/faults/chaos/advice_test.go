@@ -13,7 +13,10 @@ import (
 // operatorWait is how long the operator lets a cluster try by itself.
 const operatorWait = 12 * time.Second
 
-const retryAdvice = "Start this node again. If it says the same, move its data directory aside"
+const (
+	retryAdvice  = "Start this node again. If it says the same, move its data directory aside"
+	archiveAhead = "that this cluster lacks, as after a start from old files"
+)
 
 // entryTime matches an entry in a message, and captures its time if it has one.
 const entryTime = `entry \d+(?: \((\S+)\))?`
@@ -111,7 +114,18 @@ func (d *disaster) operate() {
 	case n.learner && slices.Contains([]string{"leader", "follower"}, n.info("raft")["raft_role"]) && halt == nil:
 		_ = d.try(n, "RAFT", "DEMOTE", n.info("raft")["raft_node_id"]) // it has built the cluster
 	default:
+		if strings.Contains(status, archiveAhead) {
+			d.checkServesNoLoss(n)
+		}
 		d.followPlan(n)
+	}
+}
+
+// checkServesNoLoss checks that a node with evidence of lost writes does not serve without them. It must precede the
+// operator's consent, which excuses them.
+func (d *disaster) checkServesNoLoss(n *node) {
+	if missing, err := d.ledger.missing(n); err == nil {
+		d.must(d.ledger.checkExcused(n, missing))
 	}
 }
 

@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -60,19 +61,23 @@ func (l *ledger) write(n *node) error {
 	return nil
 }
 
-// audit returns an error if a node lacks a write without an excuse. It forgets the lost writes and uses up the excuses.
-// The writers must have stopped.
-func (l *ledger) audit(n *node) error {
+// missing returns the writes that n lacks, among those acknowledged so far.
+func (l *ledger) missing(n *node) (map[string]span, error) {
+	l.mu.Lock()
+	writes := maps.Clone(l.acked)
+	l.mu.Unlock()
 	reply, err := n.call("SMEMBERS", l.key)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	maps.DeleteFunc(writes, func(member string, _ span) bool { return strings.Contains(reply, member) })
+	return writes, nil
+}
+
+// checkExcused returns an error unless all of the writes that n lacks are excused.
+func (l *ledger) checkExcused(n *node, missing map[string]span) error {
 	var lost []string
-	for member, call := range l.acked {
-		if strings.Contains(reply, member) {
-			continue
-		}
-		delete(l.acked, member)
+	for member, call := range missing {
 		if !slices.ContainsFunc(l.excused, call.overlaps) {
 			lost = append(lost, member)
 		}
@@ -81,6 +86,20 @@ func (l *ledger) audit(n *node) error {
 		return fmt.Errorf("%v has lost %d writes without consent, from %s to %s; excused are %v",
 			n, len(lost), slices.Min(lost), slices.Max(lost), l.excused)
 	}
-	l.excused = nil
 	return nil
+}
+
+// audit returns an error if a node lacks a write without an excuse. It forgets the lost writes and uses up the excuses.
+// The writers must have stopped.
+func (l *ledger) audit(n *node) error {
+	missing, err := l.missing(n)
+	if err != nil {
+		return err
+	}
+	for member := range missing {
+		delete(l.acked, member)
+	}
+	err = l.checkExcused(n, missing)
+	l.excused = nil
+	return err
 }
