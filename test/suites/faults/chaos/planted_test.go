@@ -105,12 +105,12 @@ var plantedBugs = []struct {
 	{
 		mutant: mutant.New("transfer-lease", "a leader gives up its lease before a transfer",
 			mutant.Replace("raftnode/transfer.go", "t.lease.revoke(t.state.term)", "if !MUTANT { OLD }")),
-		symptom: staleRead,
+		symptom: brokenLease,
 	},
 	{
 		mutant: mutant.New("own-promise", "a lease ends with the shortest promise of its voters",
 			mutant.Replace("raftnode/lease.go", "shortest = min(shortest, peer.length)", "if !MUTANT { OLD }")),
-		symptom: staleRead,
+		symptom: brokenLease,
 	},
 	{
 		mutant: mutant.New("loop-unapplied", "a lease read in an event loop waits for the applier",
@@ -214,7 +214,7 @@ var plantedBugs = []struct {
 		mutant: mutant.New("restart-promise", "a node keeps the promise of its previous process",
 			mutant.Replace("raftnode/lease.go", "p.until = p.time.now() + max(stored, p.time.election())",
 				"OLD; if MUTANT { p.until = p.time.now() + p.time.election() }")),
-		symptom: staleRead,
+		symptom: brokenLease,
 	},
 	{
 		mutant: mutant.New("starting-push", "a worker notices a push during its first attempt",
@@ -262,7 +262,9 @@ var plantedBugs = []struct {
 const (
 	staleCache = `tracked:\S+ is wrong, or stale|did not invalidate its cache|was not invalidated`
 	wrongCount = `applied twice|applied, but refused|wrong count|acknowledged and lost|transfers can have run`
-	staleRead  = `the counter went back|not linearizable|is wrong, or stale|missed a transfer|exceeded max-staleness`
+	staleRead  = `the counter went back|not linearizable|is wrong, or stale|missed a transfer`
+	// Local reads measure their staleness with the lease, so they may be the first to reveal a broken one.
+	brokenLease = staleRead + `|exceeded max-staleness`
 )
 
 func plantedMutants() (mutants []mutant.Mutant) {
