@@ -7,16 +7,14 @@ import (
 	"time"
 
 	"redoubt/internal/cluster/history"
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/test/nodetest"
 )
 
 // operatorWait is how long the operator lets a cluster try by itself.
 const operatorWait = 12 * time.Second
 
-const (
-	retryAdvice  = "Start this node again. If it says the same, move its data directory aside"
-	archiveAhead = "that this cluster lacks, as after a start from old files"
-)
+const retryAdvice = "Start this node again. If it says the same, move its data directory aside"
 
 // entryTime matches an entry in a message, and captures its time if it has one.
 const entryTime = `entry \d+(?: \((\S+)\))?`
@@ -114,7 +112,7 @@ func (d *disaster) operate() {
 	case n.learner && slices.Contains([]string{"leader", "follower"}, n.info("raft")["raft_role"]) && halt == nil:
 		_ = d.try(n, "RAFT", "DEMOTE", n.info("raft")["raft_node_id"]) // it has built the cluster
 	default:
-		if strings.Contains(status, archiveAhead) {
+		if n.info("archive")["archive_state"] == string(nodeinfo.ArchiveRefused) {
 			d.checkServesNoLoss(n)
 		}
 		d.followPlan(n)
