@@ -177,11 +177,14 @@ func (k *links) fatalRefusal(id uint64, err *transport.RefusedError, lasted time
 	ms, index := k.peers.membersAsOf(k.index.applied())
 	listed := ms.incarnationOf(self) == incarnation
 	decisive := listed && index > 0 && k.isFromThisCluster(id, err)
+	// A peer known only from first contact may be the survivor of a cluster that this one has bootstrapped over. Its
+	// index then counts another log, and stopping would preempt the halt that records the loss.
+	maySurvive := ms.incarnationOf(id) == 0 && ms.version() >= gate.Epochs
 	replaced := &ReplacedError{NodeID: self, Incarnation: incarnation, Peer: id, Detail: err.Detail}
 	switch {
 	case decisive && err.Index <= index: // the peer has yet to apply this node's admission
 		return nil
-	case decisive || err.Former:
+	case decisive && !maySurvive || err.Former:
 		return replaced
 	}
 	k.states.update(id, func(s *linkState) { s.rejects = true })

@@ -382,24 +382,42 @@ func TestTokenRecoversRejectedMajority(t *testing.T) {
 	})
 }
 
+// A rejection carries a log index, which must not count between two histories: either log may be the longer one.
 func TestEmptyMajorityHalts(t *testing.T) {
 	for _, kept := range []string{"early", "new"} {
-		t.Run(kept, func(t *testing.T) {
-			scenario.Run(t, func(t *testing.T) {
-				r := startWith(t, 3)
-				empty, survivor := r.all[:2], r.all[2]
-				survivor.Kill()
-				launchEmpty(empty...)
-				harness.AwaitKeyCount(t, empty[0], 0, "early")
-				r.write("new")
-				launch(survivor)
-				r.awaitHalt(empty...)
-				choice := map[string]*nodetest.Process{"early": survivor, "new": empty[0]}[kept]
-				harness.Recover(harness.Token(t, empty[0], keeps(choice)+".*Gives up all writes"), r.all...)
-				r.awaitKeys(r.all, kept)
+		for _, longer := range []string{"early", "new"} {
+			t.Run(kept+"/longer="+longer, func(t *testing.T) {
+				scenario.Run(t, func(t *testing.T) { testEmptyMajorityHalts(t, kept, longer) })
 			})
-		})
+		}
 	}
+}
+
+func testEmptyMajorityHalts(t *testing.T, kept, longer string) {
+	r := startWith(t, 3)
+	empty, survivor := r.all[:2], r.all[2]
+	write := func(key string) {
+		for i := 0; key == longer && i < 50; i++ {
+			r.all[0].MustDo("SET", key, "1")
+		}
+		r.write(key)
+	}
+	write("early")
+	survivor.Kill()
+	launchEmpty(empty...)
+	harness.AwaitKeyCount(t, empty[0], 0, "early")
+	write("new")
+	launch(survivor)
+	r.awaitHalt(empty...)
+
+	survivor.Kill()
+	launch(empty...)
+	r.awaitHalt(empty...)
+	launch(survivor)
+
+	choice := map[string]*nodetest.Process{"early": survivor, "new": empty[0]}[kept]
+	harness.Recover(harness.Token(t, empty[0], keeps(choice)+".*Gives up all writes"), r.all...)
+	r.awaitKeys(r.all, kept)
 }
 
 func TestOldSiteYieldsToStandby(t *testing.T) {
