@@ -13,7 +13,6 @@ import (
 
 // The causes of refusals, besides the errors of Inquire.
 var (
-	errNoLogin        = errors.New("the seed demands a password")
 	errOtherSecret    = errors.New("the seed has another secret")
 	errPastVersion    = errors.New("the cluster is beyond the offered version")
 	errInvalidVersion = errors.New("the seed does not understand what follows the version")
@@ -27,7 +26,7 @@ type refusal struct {
 
 func (r refusal) Error() string {
 	text := fmt.Sprintf("it answered: %.300s", r.text)
-	if errors.Is(r.cause, errNoLogin) {
+	if errors.Is(r.cause, ErrNoLogin) {
 		text += " Set Config.JoinPassword, or the Config.Secrets of that cluster"
 	}
 	return text
@@ -45,7 +44,7 @@ func decodeRefusal(reply peer.Error) refusal {
 	case reply.Cause == resp.CauseLoading:
 		r.cause = ErrLoading
 	case reply.Cause == resp.CauseNoLogin:
-		r.cause = errNoLogin
+		r.cause = ErrNoLogin
 	case reply.Text == errWrongSecret.Text, reply.Text == errNoProof.Text:
 		r.cause = errOtherSecret
 	case reply.Text == "ERR invalid version":

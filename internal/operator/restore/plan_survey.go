@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/join"
 	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/recovery"
@@ -136,6 +137,10 @@ func (site Site) survey(ctx context.Context, local *recovery.Description) (*scen
 	if local != nil {
 		s.addLocal(*local)
 		s.askKnown(ctx)
+	}
+	if len(s.members) == 0 && errors.Is(first.Err, join.ErrNoLogin) {
+		return nil, fmt.Errorf("%s rejects the login: pass a client password with --password-file, or the "+
+			"cluster secret with --cluster-secret-file", first.Addr)
 	}
 	if len(s.members) == 0 {
 		return nil, fmt.Errorf("neither a node nor %s shows any data. Start the nodes, even on empty directories, "+

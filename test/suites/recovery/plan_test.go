@@ -68,6 +68,19 @@ func TestPlanOfHealthyCluster(t *testing.T) {
 	})
 }
 
+func TestPlanAsksForClientPassword(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		p := startWith(t, 1).all[0]
+		p.MustDo("CONFIG", "SET", "requirepass", "right")
+		for _, args := range [][]string{nil, {"--password", "wrong"}} {
+			out, _ := harness.Run(append([]string{"recover", "--plan", "--addr", p.Addr}, args...)...)
+			harness.MustContain(t, out, " --password-file")
+		}
+		out, _ := harness.Run("recover", "--plan", "--addr", p.Addr, "--password", "right")
+		harness.MustContain(t, out, "Nothing needs to be recovered")
+	})
+}
+
 func TestTokenRecoversLostMajority(t *testing.T) {
 	for _, flag := range []string{"--self-heal=yes", "--self-heal=no", "--max-cluster-version=4"} {
 		t.Run(flag, func(t *testing.T) {
