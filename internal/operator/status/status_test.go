@@ -65,6 +65,13 @@ func TestNodesThatAnswerAreNotDown(t *testing.T) {
 	}
 }
 
+func TestStateOfHaltedNode(t *testing.T) {
+	n := nodeStatus{ID: 1, Role: roleDown, alarms: alarm.List{raised(alarm.Halted, 0)}}
+	if got, _ := n.state(nil); got != "halted" {
+		t.Errorf("the state is %q", got)
+	}
+}
+
 func TestReportsOfStaleNodes(t *testing.T) {
 	shipping := &archiveStatus{State: nodeinfo.ArchiveShipping, leaderless: true}
 	failing := &archiveStatus{State: nodeinfo.ArchiveFailing, Error: "why"}

@@ -11,6 +11,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
+
+	"redoubt/internal/cluster/alarm"
 )
 
 var roleColors = map[string]text.Colors{"leader": {text.FgGreen, text.Bold}, "candidate": {text.FgYellow}}
@@ -31,6 +33,8 @@ func (n *nodeStatus) state(alarms []string) (string, text.Colors) {
 	switch {
 	case n.Corrupt != "":
 		return "corrupt", text.Colors{text.FgRed, text.Bold}
+	case n.alarms.Has(alarm.Halted):
+		return "halted", text.Colors{text.FgRed, text.Bold}
 	case n.Waiting != "":
 		return "waiting", text.Colors{text.FgYellow}
 	case n.Role != roleDown && len(alarms) > 0:
