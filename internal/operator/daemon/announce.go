@@ -22,6 +22,11 @@ import (
 func announce(s *settings.Node, version string, status nodeinfo.Status, cfg redoubt.Config, logger *zap.Logger) {
 	data := s.Config.DataDir
 	peers := cmp.Or(cfg.RaftListen, cfg.Cluster[status.NodeID])
+	for _, m := range status.Members {
+		if m.Self {
+			peers = cmp.Or(peers, m.RaftAddr)
+		}
+	}
 	if abs, err := filepath.Abs(data); err == nil {
 		data = abs
 	}
