@@ -50,6 +50,7 @@ func inRig(t *testing.T, test func(t *testing.T, r rig)) {
 		begun := time.Now()
 		r := rig{Lane: New(table, func() time.Duration { return time.Since(begun) }, requestTimeout), t: t}
 		test(t, r)
+		synctest.Wait()
 		if len(r.flows) > 0 || r.queued.Load() != 0 || r.pacedInFlight != 0 {
 			t.Errorf("left over: %d flows, %d queued, %v paced", len(r.flows), r.queued.Load(), r.pacedInFlight)
 		}
@@ -311,6 +312,7 @@ func TestReadsTakeTurns(t *testing.T) {
 			if err := reading.Wait(wait); err != nil {
 				t.Errorf("after %+v: %v", lap, err)
 			}
+			synctest.Wait() // Lap may still be running
 		}
 	})
 }
