@@ -241,7 +241,7 @@ func ttlOptions(query url.Values) (options [][]byte, ok bool) {
 	if err != nil || d < time.Millisecond {
 		return nil, false
 	}
-	return words("PX", strconv.AppendInt(nil, d.Milliseconds(), 10)), true
+	return words("PX", resp.Decimal(d.Milliseconds())), true
 }
 
 // write executes call if the conditions of the request are met. call is a SET if set is true, and otherwise a DEL.

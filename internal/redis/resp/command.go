@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// Decimal formats an integer as a command argument.
+// Decimal formats an integer as Redis does in arguments and string values.
 func Decimal(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 
 // AppendCommand appends a command in the form that clients send: an array of bulk strings.
