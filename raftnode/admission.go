@@ -425,7 +425,7 @@ func (a *admission) admitRun(h transport.Hello) error {
 	if m.outdates(h.Run, h.Starts) {
 		return transport.Refuse(transport.RefusedCopy, h.From,
 			"node %d comes with a copy of its data directory, and has run on "+
-				"another one since (start %d there, %d here)", h.From, m.Starts, h.Starts)
+				"another one since (the other has started %d times, this copy %d)", h.From, m.Starts, h.Starts)
 	}
 	last := a.runs.of(h.From)
 	last.mu.Lock()

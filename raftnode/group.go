@@ -327,7 +327,7 @@ var errStopping = errors.New("the group is stopping")
 // fail stops the group because of an error. Only the first error is kept.
 func (l *lifecycle) fail(err error) {
 	if l.failure.CompareAndSwap(nil, &err) {
-		l.logger.Error("the replica is stopping", zap.Error(err))
+		l.logger.Error("the node is stopping", zap.Error(err))
 		close(l.failed)
 		l.beginStop()
 	}

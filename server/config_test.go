@@ -55,7 +55,7 @@ func TestParametersOfRedis(t *testing.T) {
 			"The limit of normal clients is 256 MB: their commands wait while more replies are queued."},
 		{"replica-priority", "100", ""},
 		{"replica-priority", "0",
-			"this server works with the present value only: any voter may lead, and leader-priority says which one should"},
+			"only the current value is supported: any voter may lead, and leader-priority says which one should"},
 		{"slaveof", "", "can't set immutable config"},
 		{"repl-diskless-load", "x", "argument(s) must be one of the following: disabled, on-empty-db, swapdb"},
 	} {

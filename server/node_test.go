@@ -216,7 +216,7 @@ func TestConfig(t *testing.T) {
 				"volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction"},
 		{"appendfsync", "no", "the log is always synced: use everysec or always"},
 		{"appendfsync", "everysec", "some nodes run a version that syncs each write: upgrade them first"},
-		{"appendonly", "no", "this server works with the present value only"},
+		{"appendonly", "no", "only the current value is supported"},
 		{"proto-max-bulk-len", "1", "argument must be between 1048576 and 536870912 inclusive"},
 		{"loglevel", "loud", "argument(s) must be one of the following: debug, verbose, notice, warning, nothing"},
 		{"databases", "17", "can't set immutable config"},

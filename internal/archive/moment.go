@@ -63,7 +63,7 @@ func (h *History) refusal(why error) error {
 	for _, r := range ranges {
 		list.WriteString("\n  " + r.String())
 	}
-	return fmt.Errorf("%w. These ranges can be restored:%s", why, &list)
+	return fmt.Errorf("%w. These ranges can be restored from timeline %s:%s", why, h.Line.Cluster, &list)
 }
 
 // clockNoise is the largest backwards step of the wall clock, in milliseconds, that is not treated as a clock reset.

@@ -130,7 +130,7 @@ Sizes are written as 67108864, 64mb or 1gb, and durations as 500ms, 10s or 2m.
 `,
 	"damage": `When a node refuses to start because of damaged files
 
-The node has not modified its files. Check the disk and the system log first.
+The node has not repaired or deleted any data. Check the disk and the system log first.
 
 In a cluster, the other nodes keep serving. Start the damaged node with --self-heal. Once
 the others admit it, it moves its files to set-aside/ in its data directory and receives

@@ -43,7 +43,7 @@ func (r Recovery) recover(ctx context.Context, site Site, survivor *redoubt.Surv
 	if r.TrustState {
 		survivor.Trust()
 	} else if survivor.Corrupt != "" {
-		return fmt.Errorf("nothing was changed: the state of this node is corrupt, %s. %s, or say --trust-state",
+		return fmt.Errorf("nothing was changed: the state of this node is corrupt, %s. %s, or pass --trust-state",
 			survivor.Corrupt, history.PlanAdvice)
 	}
 	own, err := survivor.Internal.Describe()
@@ -108,7 +108,7 @@ func (r Recovery) confirm(env *osenv.Env, survivor *redoubt.Survivor, own recove
 		}
 	}
 	if typed == "" || warning != "" && typed != want {
-		return fmt.Errorf("nothing was changed: %ssay --lose-what-was-not-copied=%s to go on", warning, want)
+		return fmt.Errorf("nothing was changed: %spass --lose-what-was-not-copied=%s to continue", warning, want)
 	}
 	if err := preferOthers(own.Copy, ends, others); err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)

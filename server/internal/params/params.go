@@ -61,7 +61,7 @@ func (p *Parameter) ofCluster() bool { return p.setting || p.Call != nil || p.St
 
 var (
 	errImmutable = errors.New("can't set immutable config")
-	errFixed     = errors.New("this server works with the present value only")
+	errFixed     = errors.New("only the current value is supported")
 )
 
 // validate checks a new value and normalises it as Redis does.

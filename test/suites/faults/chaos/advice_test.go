@@ -22,7 +22,7 @@ const entryTime = `entry \d+(?: \((\S+)\))?`
 var (
 	haltMessage = regexp.MustCompile(`The history has forked \(loss (\w+)\).*?, which node \d+ at (\S+) lacks`)
 	emptyAdvice = regexp.MustCompile(`on an empty (data directory|one)|move the directory away`)
-	copyExit    = regexp.MustCompile(`(\S+)\tERROR\t.*the replica is stopping.*this is a copy`)
+	copyExit    = regexp.MustCompile(`(\S+)\tERROR\t.*the node is stopping.*this is a copy`)
 	planRow     = regexp.MustCompile(`(?ms)^[A-Z]  Keep .*?--recovery (\S+)`)
 	// planLoss captures the times of the last kept and the last lost write, and whether the branch is still open.
 	planLoss = regexp.MustCompile(`Gives up (?:whatever|all writes|the (?:possibly acknowledged )?writes after ` +
