@@ -29,6 +29,9 @@ func (h *Halt) Concerns(id ForkID) bool {
 // PlanAdvice ends every message about a situation in which the operator has to choose a copy.
 const PlanAdvice = "Run `redoubt recover --plan` to compare all copies and choose one"
 
+// BehindArchive follows the archived entries in the message of a cluster that has lost them.
+const BehindArchive = "that this cluster lacks, as after a start from old files"
+
 // Conflict begins the reason of a node that waits in order to protect its writes, which alarms recognize.
 const Conflict = "this data directory holds writes"
 

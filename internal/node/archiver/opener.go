@@ -401,7 +401,7 @@ func (o *opener) diverge() {
 }
 
 func (o *opener) refusalOfLoss() refusal {
-	cause := "that this cluster lacks, as after a start from old files"
+	cause := history.BehindArchive
 	if o.tracker.hasClone(o.cfg.Group.Status()) {
 		cause = "from a clone of this cluster: stop the clone, or give it an empty prefix"
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"redoubt/internal/cluster/history"
-	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/test/nodetest"
 )
 
@@ -112,7 +111,7 @@ func (d *disaster) operate() {
 	case n.learner && slices.Contains([]string{"leader", "follower"}, n.info("raft")["raft_role"]) && halt == nil:
 		_ = d.try(n, "RAFT", "DEMOTE", n.info("raft")["raft_node_id"]) // it has built the cluster
 	default:
-		if n.info("archive")["archive_state"] == string(nodeinfo.ArchiveRefused) {
+		if strings.Contains(status, history.BehindArchive) {
 			d.checkServesNoLoss(n)
 		}
 		d.followPlan(n)
