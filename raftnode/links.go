@@ -167,19 +167,19 @@ func (k *links) hasEntries() bool { return lastIndex(k.log) > raftlog.InitialPos
 
 // fatalRefusal decides whether this node must stop because a peer rejects its incarnation, and returns the error if so.
 //
-// A single rejection is conclusive if it is based on a newer membership than the one that lists this node. Otherwise
-// the peer may be lagging or belong to another cluster, so a previously admitted node only stops after all members have
-// rejected it for some time. A fresh data directory gives up sooner, especially while it could bootstrap a second
-// cluster with other wiped nodes.
+// A single rejection is conclusive if it is based on a later membership of the same log than the one that lists this
+// node. Otherwise the peer may be lagging or belong to another cluster, so a previously admitted node only stops after
+// all members have rejected it for some time. A fresh data directory gives up sooner, especially while it could
+// bootstrap a second cluster with other wiped nodes.
 func (k *links) fatalRefusal(id uint64, err *transport.RefusedError, lasted time.Duration) error {
 	self := k.peers.self
 	incarnation := k.peers.process.incarnation
 	ms, index := k.peers.membersAsOf(k.index.applied())
 	listed := ms.incarnationOf(self) == incarnation
 	decisive := listed && index > 0 && k.isFromThisCluster(id, err)
-	// A peer known only from first contact may be the survivor of a cluster that this one has bootstrapped over. Its
-	// index then counts another log, and stopping would preempt the halt that records the loss.
-	maySurvive := ms.incarnationOf(id) == 0 && ms.version() >= gate.Epochs
+	// A peer without a logged incarnation may be the survivor of an earlier cluster with this ID. Its index then counts
+	// another log, and stopping would preempt the halt that records the loss. Before gate.Clones, nothing would halt.
+	maySurvive := ms.incarnationOf(id) == 0 && ms.version() >= gate.Clones
 	replaced := &ReplacedError{NodeID: self, Incarnation: incarnation, Peer: id, Detail: err.Detail}
 	switch {
 	case decisive && err.Index <= index: // the peer has yet to apply this node's admission

@@ -118,22 +118,24 @@ func listsMember(a inquiry.Answer, addr string) bool {
 }
 
 // checkBootstrap halts the cluster if an initial member that it has never admitted holds unrelated writes. The other
-// initial members then bootstrapped on empty directories while the survivor was down.
+// initial members then started over while the survivor was down: on empty directories, or from the backup that all of
+// them had been restored from.
 func (n *Node) checkBootstrap(a inquiry.Answer, own history.Copy) {
 	founders, _ := datadir.ParseCluster(n.id.Cluster) // a node that has only joined has none
 	other := a.Data()
 	neverAdmitted := slices.ContainsFunc(n.group.Members(), func(m raftnode.Member) bool {
 		return m.Incarnation == 0 && m.RaftAddr == a.Addr && founders[m.ID] == a.Addr
 	})
-	wasBootstrapped := own.Parent.Cluster == 0 && len(own.Epochs) > 0
+	// A restore is meant to give up the writes of the parent cluster, but not those of an earlier, identical restore.
+	startedOver := len(own.Epochs) > 0 && (own.Parent.Cluster == 0 || other.Cluster == own.Cluster)
 	isSameDeployment := other.Installation == own.Installation && listsMember(a, own.Holder.Addr)
 	gap := history.Lost(own, other)
-	lacksAllWrites := gap.Proven && gap.After.Index == 0
-	if !neverAdmitted || !wasBootstrapped || !isSameDeployment || !lacksAllWrites {
+	lacksAllWrites := gap.Proven && gap.After.Index <= own.Parent.Index && gap.Until.Index > own.Parent.Index
+	if !neverAdmitted || !startedOver || !isSameDeployment || !lacksAllWrites {
 		return
 	}
 	first := own.Epochs[0]
-	loss := history.Loss{Fork: history.ForkID(first.Nonce), Term: first.Term}
+	loss := history.Loss{Fork: history.ForkID(first.Nonce), Term: first.Term, Shared: gap.After}
 	loss.Holder = other.Holder
 	loss.LastWrite = gap.Until
 	if err := n.group.Record(history.Event{Loss: &loss}, n.cfg.RequestTimeout); err != nil {

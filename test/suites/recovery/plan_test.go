@@ -395,42 +395,95 @@ func TestTokenRecoversRejectedMajority(t *testing.T) {
 	})
 }
 
-// A rejection carries a log index, which must not count between two histories: either log may be the longer one.
-func TestEmptyMajorityHalts(t *testing.T) {
-	for _, kept := range []string{"early", "new"} {
+// lengthen makes the log longer than that of a cluster with only a few writes. A rejection carries a log index, which
+// means nothing to a cluster with another history.
+func (r *rollback) lengthen(key string) {
+	for range 50 {
+		r.all[0].MustDo("SET", key, "1")
+	}
+	r.write(key)
+}
+
+func TestMajorityThatStartedOverHalts(t *testing.T) {
+	for _, origin := range []string{"empty", "restored"} {
 		for _, longer := range []string{"early", "new"} {
-			t.Run(kept+"/longer="+longer, func(t *testing.T) {
-				scenario.Run(t, func(t *testing.T) { testEmptyMajorityHalts(t, kept, longer) })
+			t.Run(origin+"/"+longer, func(t *testing.T) {
+				scenario.Run(t, func(t *testing.T) { testMajorityThatStartedOverHalts(t, origin, longer) })
 			})
 		}
 	}
 }
 
-func testEmptyMajorityHalts(t *testing.T, kept, longer string) {
-	r := startWith(t, 3)
-	empty, survivor := r.all[:2], r.all[2]
-	write := func(key string) {
-		for i := 0; key == longer && i < 50; i++ {
-			r.all[0].MustDo("SET", key, "1")
-		}
-		r.write(key)
+// The operator keeps the side with the longer log.
+func testMajorityThatStartedOverHalts(t *testing.T, origin, longer string) {
+	r := &rollback{t: t, all: nodetest.NewCluster(t, "", ports.Cluster, 3).Nodes}
+	majority, survivor := r.all[:2], r.all[2]
+	var inherited []string
+	var backup string
+	if origin == "restored" {
+		inherited = []string{"key"}
+		backup = backupOfKey(t)
 	}
-	write("early")
-	survivor.Kill()
-	launchEmpty(empty...)
-	harness.AwaitKeyCount(t, empty[0], 0, "early")
-	write("new")
+	startOver := func(key string, nodes ...*nodetest.Process) {
+		for _, p := range r.all {
+			p.Kill()
+		}
+		for _, p := range nodes {
+			p.DropVolume()
+			if backup != "" {
+				harness.MustRun(t, append([]string{"restore", "--from", backup}, p.Args...)...)
+			}
+		}
+		launch(nodes...)
+		harness.AwaitKeyCount(t, nodes[0], 0, key)
+		r.write(key)
+		if key == longer {
+			r.lengthen(key)
+		}
+	}
+	startOver("early", r.all...)
+	startOver("new", majority...)
 	launch(survivor)
-	r.awaitHalt(empty...)
+	r.awaitHalt(majority...)
 
 	survivor.Kill()
-	launch(empty...)
-	r.awaitHalt(empty...)
+	launch(majority...)
+	r.awaitHalt(majority...)
 	launch(survivor)
 
-	choice := map[string]*nodetest.Process{"early": survivor, "new": empty[0]}[kept]
-	harness.Recover(harness.Token(t, empty[0], keeps(choice)+".*Gives up all writes"), r.all...)
-	r.awaitKeys(r.all, kept)
+	choice := map[string]*nodetest.Process{"early": survivor, "new": majority[0]}[longer]
+	harness.Recover(harness.Token(t, majority[0], keeps(choice)+".*Gives up"), r.all...)
+	r.awaitKeys(r.all, append(inherited, longer)...)
+}
+
+func TestLateRestoredMemberHaltsNobody(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := &rollback{t: t, all: nodetest.NewCluster(t, "", ports.Cluster, 3).Nodes}
+		backup := backupOfKey(t)
+		for _, p := range r.all {
+			harness.MustRun(t, append([]string{"restore", "--from", backup}, p.Args...)...)
+		}
+		launch(r.all[:2]...)
+		r.awaitKeys(r.all[:2], "key")
+		r.write("before")
+		launch(r.all[2])
+		r.write("after")
+		r.awaitKeys(r.all, "key", "before", "after")
+	})
+}
+
+// Before cluster version 6 the log cannot record the loss, so stopping is the only way not to serve without the writes.
+func TestEmptyMajorityStopsBeforeVersion6(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3, "--max-cluster-version=5")
+		r.lengthen("early")
+		r.all[2].Kill()
+		launchEmpty(r.all[:2]...)
+		harness.AwaitKeyCount(t, r.all[0], 0, "early")
+		r.write("new")
+		launch(r.all[2])
+		awaitInLog(t, r.all[0], "Keep this directory")
+	})
 }
 
 func TestOldSiteYieldsToStandby(t *testing.T) {
