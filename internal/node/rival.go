@@ -130,8 +130,10 @@ func (n *Node) checkBootstrap(a inquiry.Answer, own history.Copy) {
 	startedOver := len(own.Epochs) > 0 && (own.Parent.Cluster == 0 || other.Cluster == own.Cluster)
 	isSameDeployment := other.Installation == own.Installation && listsMember(a, own.Holder.Addr)
 	gap := history.Lost(own, other)
-	lacksAllWrites := gap.Proven && gap.After.Index <= own.Parent.Index && gap.Until.Index > own.Parent.Index
-	if !neverAdmitted || !startedOver || !isSameDeployment || !lacksAllWrites {
+	// The inherited writes, or an uncommitted one of a deposed leader, are no evidence.
+	hasOwnWrites := other.UpTo(other.Durable, other.LastWrite).Newest().Index > own.Parent.Index
+	lacksAllWrites := gap.Proven && gap.After.Index <= own.Parent.Index
+	if !neverAdmitted || !startedOver || !isSameDeployment || !hasOwnWrites || !lacksAllWrites {
 		return
 	}
 	first := own.Epochs[0]

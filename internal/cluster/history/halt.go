@@ -49,8 +49,8 @@ func (h *Halt) Describe() string {
 		commands = fmt.Sprintf("The lost commands are: %s. ", h.Commands)
 	}
 	return fmt.Sprintf("The history has forked (loss %v): %s, which %v lacks. %sVolumes were reverted to snapshots, "+
-		"replaced by empty ones, or cloned. %s.", h.Losses[0].Fork, strings.Join(holders, ", and "), h.Member,
-		commands, PlanAdvice)
+		"replaced by empty ones, restored again, or cloned. %s.", h.Losses[0].Fork, strings.Join(holders, ", and "),
+		h.Member, commands, PlanAdvice)
 }
 
 // Backup is the Holder of any backup.

@@ -456,6 +456,27 @@ func testMajorityThatStartedOverHalts(t *testing.T, origin, longer string) {
 	r.awaitKeys(r.all, append(inherited, longer)...)
 }
 
+func TestSurvivorAfterAcceptedLoss(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3)
+		empty, survivor := r.all[:2], r.all[2]
+		survivor.Kill()
+		launchEmpty(empty...)
+		harness.AwaitKeyCount(t, empty[0], 0, "early")
+		r.write("new")
+		survivor.Args = append(survivor.Args, "--self-heal")
+		launch(survivor)
+		r.awaitHalt(empty...)
+		r.old = empty
+		empty[0].MustDo(r.acceptance()...)
+		r.awaitKeys(empty, "new")
+		r.write("later")
+		mustKeepDirectories(t, survivor)
+		harness.Recover(harness.Token(t, empty[0], "Restart only"), survivor)
+		r.awaitKeys(r.all, "new", "later")
+	})
+}
+
 func TestLateRestoredMemberHaltsNobody(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		r := &rollback{t: t, all: nodetest.NewCluster(t, "", ports.Cluster, 3).Nodes}
