@@ -167,7 +167,7 @@ var Catalog = map[Name]Kind{
 	writeFence: warning("The write fence is raised, so the cluster rejects writes.",
 		"Finish the rollback to Redis or send CONFIG SET min-replicas-to-write 0."),
 	archiveFailing: warning("The node cannot or may not write to the archive.",
-		"Correct the reported error. If access is denied, compare the credentials and permissions of the nodes."),
+		"Correct the reported error. Compare the credentials of the nodes if access is denied."),
 	archiveIncomplete: warning("Recent writes cannot be restored until the next base snapshot.",
 		"Wait for that snapshot. Correct the reported error if the alarm lasts."),
 	archiveBehind: warning("The archive is at least a minute behind.",
