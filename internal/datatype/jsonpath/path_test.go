@@ -3,12 +3,10 @@ package jsonpath
 import (
 	"bytes"
 	"encoding/json"
-	"hash/crc32"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
-	"unicode"
 )
 
 type meter struct{ units int64 }
@@ -120,21 +118,6 @@ func TestLimitsOfWalks(t *testing.T) {
 		if err != c.want || (len(matches) == 0) != (err != nil) || m.units > unitsBase+unitsPerByte*int64(len(c.doc)) {
 			t.Errorf("%.60s: %d matches at a cost of %d, error %v, want %v", c.path, len(matches), m.units, err, c.want)
 		}
-	}
-}
-
-// TestCaseFoldingIsFrozen guards the only table of Unicode on which a match depends. If a new release of Go fails here,
-// nodes of different builds would disagree about (?i), so the folding of the old release has to stay until a new
-// cluster version.
-func TestCaseFoldingIsFrozen(t *testing.T) {
-	var pairs []rune
-	for r := range rune(unicode.MaxRune) {
-		if folded := unicode.SimpleFold(r); folded != r {
-			pairs = append(pairs, r, folded)
-		}
-	}
-	if sum := crc32.ChecksumIEEE([]byte(string(pairs))); sum != 0xa9d0862 {
-		t.Errorf("the case folding of Unicode %s has the checksum %#x", unicode.Version, sum)
 	}
 }
 

@@ -62,7 +62,8 @@ func (w *Walker) compile(expression string) *pattern {
 		return p
 	}
 	work := workPerPatternByte * int64(len(expression))
-	if foldingFlag.MatchString(expression) {
+	mayFold := foldingFlag.MatchString(expression)
+	if mayFold {
 		work += workPerFoldedRange * int64(len(wideRange.FindAllStringIndex(expression, -1)))
 	}
 	if !w.spend(work) {
@@ -80,9 +81,13 @@ func (w *Walker) compile(expression string) *pattern {
 	if p.size > patternSizeMax {
 		w.err = errPatternSize
 	}
-	if w.spend(workPerPatternSize * p.size) {
-		p.compiled, _ = regexp.Compile(expression)
+	if !w.spend(workPerPatternSize * p.size) {
+		return p
 	}
+	if mayFold {
+		expression = freezeFolding(expression)
+	}
+	p.compiled, _ = regexp.Compile(expression)
 	return p
 }
 
