@@ -1,6 +1,6 @@
 # Builds a static binary and copies it into an empty image. It uses no feature of BuildKit, so that the
 # builder of every Docker can run it.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

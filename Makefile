@@ -7,7 +7,7 @@ PREFIX     ?= /usr/local
 FUZZTIME   ?= 20s
 DURATION   ?= 30m
 STATICCHECK = go run honnef.co/go/tools/cmd/staticcheck@v0.8.2
-REVIVE      = go run github.com/mgechev/revive@v1.17.1 -config $(CURDIR)/revive.toml
+REVIVE      = go run github.com/mgechev/revive@v1.18.0 -config $(CURDIR)/revive.toml
 # Build without cgo, like releases. With cgo, a node exceeds its memory budget (docs/internals/design/memory.md#process-memory).
 export CGO_ENABLED = 0
 
@@ -152,7 +152,7 @@ arm: ## Replay released logs and run the numeric tests on emulated arm64; needs 
 # deadcode type-checks every package from source, whereas cross-compiling takes minutes.
 macos: export GOGC = 300
 macos: ## Type-check the macOS build.
-	GOBIN=$(CURDIR)/bin go install golang.org/x/tools/cmd/deadcode@v0.50.0
+	GOBIN=$(CURDIR)/bin go install golang.org/x/tools/cmd/deadcode@v0.54.0
 	GOOS=darwin bin/deadcode ./cmd/redoubt >/dev/null
 
 race-quick: export GORACE = atexit_sleep_ms=0
