@@ -150,8 +150,7 @@ func (d *DB) atomic(ctx context.Context, watched []fsm.Watched, cmds []Cmd) ([]R
 		return nil, nil
 	}
 	if err := d.execute(ctx, &r.req); err != nil {
-		var refused nodeinfo.Refusal
-		if errors.As(err, &refused) {
+		if refused, ok := errors.AsType[nodeinfo.Refusal](err); ok {
 			err = Error(refused.Reply.Text)
 		}
 		return nil, err

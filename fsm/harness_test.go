@@ -102,7 +102,7 @@ var reads = []string{"GET", "AT", "COUNT", "NOW", "RANDOMKEY", "KEYS", "SCAN", "
 // call returns the call of a line such as "SET key value 0" on a database.
 func call(db int, line string) Call {
 	var args [][]byte
-	for _, word := range strings.Split(line, " ") {
+	for word := range strings.SplitSeq(line, " ") {
 		args = append(args, []byte(word))
 	}
 	return Call{DB: db, Args: args, Read: slices.Contains(reads, string(args[0]))}

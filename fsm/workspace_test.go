@@ -209,7 +209,7 @@ func (r *logRun) call(depth int) (args [][]byte) {
 	if !r.bounded && line == "hold K" { // a held key would fail only the attempts that are not skipped
 		line = "sweep"
 	}
-	for _, word := range strings.Fields(line) {
+	for word := range strings.FieldsSeq(line) {
 		args = append(args, r.word(word))
 	}
 	return args

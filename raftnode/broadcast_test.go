@@ -74,13 +74,11 @@ func TestBroadcast(t *testing.T) {
 		}
 		var publishers sync.WaitGroup
 		for _, n := range c.nodes {
-			publishers.Add(1)
-			go func() {
-				defer publishers.Done()
+			publishers.Go(func() {
 				for _, m := range want {
 					n.Broadcast([]byte(m))
 				}
-			}()
+			})
 		}
 		publishers.Wait()
 		for _, at := range c.ids {

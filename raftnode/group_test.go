@@ -50,9 +50,7 @@ func load(nodes map[uint64]*node, clients, n int, stop <-chan struct{}) *outcome
 	var wg sync.WaitGroup
 	for id, node := range nodes {
 		for client := range clients {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				p := raftnode.NewProposal()
 				for i := range n {
 					select {
@@ -70,7 +68,7 @@ func load(nodes map[uint64]*node, clients, n int, stop <-chan struct{}) *outcome
 						p = raftnode.NewProposal()
 					}
 				}
-			}()
+			})
 		}
 	}
 	wg.Wait()
@@ -191,9 +189,7 @@ func testReadBarrier(t *testing.T, lease bool) {
 	acked := 0 // number of acknowledged items
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Add(1)
-	go func() {
-		defer wg.Done()
+	wg.Go(func() {
 		for i := 0; ; i++ {
 			select {
 			case <-stop:
@@ -208,12 +204,10 @@ func testReadBarrier(t *testing.T, lease bool) {
 				mu.Unlock()
 			}
 		}
-	}()
+	})
 	var reads [4]int
 	for id, n := range c.nodes {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			for {
 				select {
 				case <-stop:
@@ -232,7 +226,7 @@ func testReadBarrier(t *testing.T, lease bool) {
 				}
 				reads[id]++
 			}
-		}()
+		})
 	}
 	for range 3 {
 		old := c.leader()
@@ -449,8 +443,7 @@ func TestWipedNode(t *testing.T) {
 		case <-time.After(timeout):
 			t.Fatal("the wiped node was admitted")
 		}
-		var wiped *raftnode.WipedError
-		if !errors.As(n.Err(), &wiped) {
+		if _, ok := errors.AsType[*raftnode.WipedError](n.Err()); !ok {
 			t.Fatalf("it failed with %v", n.Err())
 		}
 		if err := c.propose(1, "the others go on"); err != nil {

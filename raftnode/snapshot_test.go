@@ -112,8 +112,7 @@ func TestSnapshotsInBursts(t *testing.T) {
 				s.snapshots.logSinceSnapshot.Store(0)
 				s.snapshots.countLog(step.grown)
 			}
-			time.Sleep(step.after)
-			synctest.Wait()
+			synctest.Sleep(step.after)
 			if len(s.snapshots.recentResults()) != step.want {
 				t.Fatalf("step %d: %d snapshots, want %d", i, len(s.snapshots.recentResults()), step.want)
 			}

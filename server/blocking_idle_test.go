@@ -30,7 +30,7 @@ func (s *blockServer) apply(call fsm.Call) {
 }
 
 func callOf(line string) (call fsm.Call) {
-	for _, word := range strings.Fields(line) {
+	for word := range strings.FieldsSeq(line) {
 		call.Args = append(call.Args, []byte(word))
 	}
 	return call

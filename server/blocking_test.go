@@ -394,7 +394,7 @@ func TestClientUnblock(t *testing.T) {
 			}
 			c := s.waiter(call)
 			id := ""
-			for _, line := range strings.Split(s.do("CLIENT LIST"), "\n") {
+			for line := range strings.SplitSeq(s.do("CLIENT LIST"), "\n") {
 				if strings.Contains(line, " flags=b ") {
 					id = strings.TrimPrefix(strings.Fields(line)[0], "id=")
 				}

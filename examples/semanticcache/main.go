@@ -68,8 +68,7 @@ func atAnyNode(nodes []string, call func(redis.Conn) error) error {
 
 // final reports whether another attempt would have the same result.
 func final(err error) bool {
-	var refusal redis.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[redis.Error](err); ok {
 		code, _, _ := strings.Cut(string(refusal), " ")
 		return code != "CLUSTERDOWN" && code != "UNCERTAIN" && code != "TRYAGAIN" && code != "LOADING"
 	}

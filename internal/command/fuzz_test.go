@@ -28,7 +28,7 @@ func FuzzExec(f *testing.F) {
 		var entries []fsm.Entry
 		var requests []*fsm.Request
 		var replies [][]byte
-		for _, line := range bytes.Split(script, []byte("\n")) {
+		for line := range bytes.SplitSeq(script, []byte("\n")) {
 			args := bytes.Split(line, []byte(" "))
 			spec := one.table.Find(args)
 			if spec == nil || spec.Run == nil {

@@ -89,7 +89,7 @@ func (quiet) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args
 // words splits a line into the words of a call. @ stands for an empty word.
 func words(line string) [][]byte {
 	var args [][]byte
-	for _, word := range strings.Fields(line) {
+	for word := range strings.FieldsSeq(line) {
 		args = append(args, []byte(strings.TrimPrefix(word, "@")))
 	}
 	return args

@@ -66,7 +66,7 @@ var namesOfTypes = map[string]string{
 var typeByName = sync.OnceValue(func() map[string]string {
 	all := map[string]string{}
 	for kind, names := range namesOfTypes {
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			all[name] = kind
 		}
 	}
@@ -199,9 +199,9 @@ func isToken(word string) bool {
 func (p *syntaxParser) value(word string) Argument {
 	word, keySpec, described := strings.Cut(word, "#")
 	kind := ""
-	if i := strings.LastIndexByte(word, ':'); i > 0 {
-		if _, ok := namesOfTypes[word[i+1:]]; ok {
-			word, kind = word[:i], word[i+1:]
+	if before, after, found := strings.CutLast(word, ":"); found && before != "" {
+		if _, ok := namesOfTypes[after]; ok {
+			word, kind = before, after
 		}
 	}
 	a := Argument{Name: word, shown: word, Kind: kind, keySpec: -1}

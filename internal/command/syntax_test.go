@@ -79,7 +79,7 @@ func TestSyntaxNotation(t *testing.T) {
 			t.Errorf("%s: got\n%s %v, want\n%s", syntax, got, err, want)
 		}
 	}
-	for _, syntax := range strings.Split(
+	for syntax := range strings.SplitSeq(
 		"[;];[];key];[key;(a | );(a b | c);a | b;...;(a|b;x (;[x: ];a... ...;pattern#x", ";") {
 		if args, err := (&Spec{Syntax: syntax}).Arguments(); err == nil {
 			t.Errorf("%s is accepted: %s", syntax, text(resp.ArrayFrom(args, Argument.reply)))

@@ -57,7 +57,7 @@ func TestUnsupported(t *testing.T) {
 		missed[name] = missing(table, name) != ""
 	}
 	for _, u := range unsupported {
-		for _, name := range strings.Fields(u.names) {
+		for name := range strings.FieldsSeq(u.names) {
 			if !missed[name] {
 				t.Errorf("%s is listed as not supported, but is in the table or not in Redis", name)
 			}

@@ -40,7 +40,7 @@ func contents(root, binary string, generated []file) ([]file, error) {
 	err := errors.Join(add("redoubt", binary, 0o755), add("README.md", filepath.Join(root, readme), 0o644))
 	list, listErr := run(nil, "git", append([]string{"-C", root, "ls-files"}, shipped...)...)
 	err = errors.Join(err, listErr)
-	for _, name := range strings.Fields(list) {
+	for name := range strings.FieldsSeq(list) {
 		err = errors.Join(err, add(name, filepath.Join(root, name), 0o644))
 	}
 	slices.SortFunc(files, func(a, b file) int { return cmp.Compare(a.name, b.name) })

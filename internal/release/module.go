@@ -29,7 +29,7 @@ func moveModule(to string) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range strings.Fields(list) {
+	for name := range strings.FieldsSeq(list) {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			return err

@@ -84,7 +84,7 @@ func shebang(body string) (flags Flags, skip int, err error) {
 		if list == "" {
 			continue
 		}
-		for _, name := range strings.Split(list, ",") {
+		for name := range strings.SplitSeq(list, ",") {
 			flag, ok := flagNamed(name, false)
 			if !ok {
 				return 0, 0, refuse("Unexpected flag in script shebang: %s", name)

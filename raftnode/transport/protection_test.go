@@ -626,7 +626,7 @@ func TestSlowHandshakesDelayNobody(t *testing.T) {
 	for i := range 8 {
 		strangers.Go(func() {
 			var conns []net.Conn
-			for n := 0; n < 100; n++ {
+			for range 100 {
 				conn, err := net.Dial("tcp", b.addr)
 				if err != nil {
 					return

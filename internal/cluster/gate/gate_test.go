@@ -47,7 +47,7 @@ func TestGates(t *testing.T) {
 			len(released), First, Released)
 	}
 	for version, names := range released {
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			if values[name] != strconv.Itoa(version) {
 				t.Errorf("%s is %q, but was released as %d", name, values[name], version)
 			}

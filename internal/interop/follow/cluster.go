@@ -72,10 +72,10 @@ func (s *source) nodes(addr string) (nodes []clusterNode, err error) {
 			slots:  strings.Join(words[8:], " "),
 		}
 		n.addr, _, _ = strings.Cut(words[1], "@")
-		if colon := strings.LastIndexByte(n.addr, ':'); n.myself {
+		if host, port, found := strings.CutLast(n.addr, ":"); n.myself {
 			n.addr = addr // the node may not know its own address
-		} else if colon >= 0 {
-			n.addr = net.JoinHostPort(n.addr[:colon], n.addr[colon+1:])
+		} else if found {
+			n.addr = net.JoinHostPort(host, port)
 		}
 		n.addr = following.Printable(n.addr)
 		nodes = append(nodes, n)

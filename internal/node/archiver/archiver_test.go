@@ -286,8 +286,7 @@ func TestCommandsAwaitOpening(t *testing.T) {
 			results <- err
 		}()
 		for len(results) < 2 {
-			time.Sleep(StepInterval)
-			synctest.Wait()
+			synctest.Sleep(StepInterval)
 			c.step()
 		}
 		if err := errors.Join(<-results, <-results); err != nil {

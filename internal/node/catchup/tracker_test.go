@@ -54,8 +54,7 @@ func TestCatchingUp(t *testing.T) {
 		tracker := NewTracker(func() time.Duration { return time.Since(start) }, timeout)
 		expect := func(after time.Duration, what string, behind, loading, current bool) {
 			t.Helper()
-			time.Sleep(after)
-			synctest.Wait()
+			synctest.Sleep(after)
 			b := tracker.Behind()
 			l := tracker.Loading()
 			c := tracker.Current()

@@ -146,8 +146,7 @@ func (d *drafter) run(t *draftTry) error {
 		_, dropErr := d.writer.writeCall(command.DropDraftCall(t.name, t.db)) // the pieces would also expire
 		err = cmp.Or(dropErr, err)
 	}
-	var refused nodeinfo.Refusal
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[nodeinfo.Refusal](err); ok {
 		t.req.Replies = append(t.req.Replies, refused.Reply)
 		return nil
 	}

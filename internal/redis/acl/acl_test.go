@@ -35,7 +35,7 @@ func testBook() *Index {
 }
 
 func words(line string) (args [][]byte) {
-	for _, word := range strings.Fields(line) {
+	for word := range strings.FieldsSeq(line) {
 		args = append(args, []byte(word))
 	}
 	return args

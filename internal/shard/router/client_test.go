@@ -383,7 +383,7 @@ func TestOwnShardAnswersInParts(t *testing.T) {
 	host := &terseHost{stageHost: stageHost{s}}
 	s.host = host
 	var lines, want []string
-	for _, value := range strings.Split(values, "") {
+	for value := range strings.SplitSeq(values, "") {
 		lines = append(lines, "APPEND "+keyOfSlot0+" "+value)
 		want = append(want, "$1\r\n"+value)
 	}

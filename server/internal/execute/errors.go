@@ -26,8 +26,7 @@ type Failures struct {
 // Reply returns the reply to each call of a request that has failed. An error that the engine does not document is
 // also logged, since it means that something is wrong with this node.
 func (f Failures) Reply(err error) resp.Reply {
-	var whole ReplyError
-	if errors.As(err, &whole) {
+	if whole, ok := errors.AsType[ReplyError](err); ok {
 		return whole.Reply
 	}
 	reply := nodeinfo.ErrorReply(err)

@@ -56,11 +56,9 @@ func WriteUntil(c Nodes, perNode int, prefix string, stop <-chan struct{}, progr
 		for i := range perNode {
 			w := &Writer{acked: make(map[string]bool), notDone: make(map[string]bool)}
 			writers = append(writers, w)
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				w.run(p.Addr, fmt.Sprintf("%s:%d:%d", prefix, p.ID, i), stop, progress)
-			}()
+			})
 		}
 	}
 	wg.Wait()

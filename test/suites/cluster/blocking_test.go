@@ -128,22 +128,18 @@ func TestBlockingConsumers(t *testing.T) {
 		for i := range 2 {
 			from := &producer{pause: harness.Pace}
 			producers = append(producers, from)
-			producing.Add(1)
-			go func() {
-				defer producing.Done()
+			producing.Go(func() {
 				from.run(p.Addr, fmt.Sprintf("p%d.%d", p.ID, i), noMore, &pushed)
-			}()
+			})
 		}
 		for i := range 3 {
 			to := &consumer{list: fmt.Sprintf("got:%d.%d", p.ID, i)}
 			consumers = append(consumers, to)
-			consuming.Add(1)
-			go func() {
-				defer consuming.Done()
+			consuming.Go(func() {
 				if err := to.run(p.Addr, int64(10*p.ID+i), enough, &consumed); err != nil {
 					t.Error(err)
 				}
-			}()
+			})
 		}
 	}
 	for range 3 {

@@ -82,21 +82,17 @@ func TestEviction(t *testing.T) {
 	var wg sync.WaitGroup
 	for _, p := range c {
 		for i := range 3 {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				flood(p, fmt.Sprint(p.ID, "-", i), stop, &written)
-			}()
+			})
 		}
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			for ; !harness.Ended(stop); time.Sleep(20 * time.Millisecond) {
 				if n := int64(p.Info("used_memory")); n > highest.Load() {
 					highest.Store(n)
 				}
 			}
-		}()
+		})
 	}
 	harness.AwaitProgress(t, &written, 15_000) // 7 MB
 	old := c.Leader(t)

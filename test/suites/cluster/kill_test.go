@@ -157,16 +157,12 @@ func TestPausesUnderLoad(t *testing.T) {
 	var acked atomic.Int64
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Add(1)
-	go func() {
-		defer wg.Done()
+	wg.Go(func() {
 		writeRegister(c, &acked, stop)
-	}()
+	})
 	var reads [3]int
 	for i, p := range c {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			conn, err := nodetest.Dial(p.Addr)
 			if err != nil {
 				t.Error(err)
@@ -190,7 +186,7 @@ func TestPausesUnderLoad(t *testing.T) {
 				}
 				reads[i]++
 			}
-		}()
+		})
 	}
 	rnd := rand.New(rand.NewSource(1))
 	for range 6 {

@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -132,9 +133,7 @@ func (j *jobs) checkPopped() {
 func outcomes(all []*producer) map[string]string {
 	out := map[string]string{}
 	for _, p := range all {
-		for job, outcome := range p.outcomes {
-			out[job] = outcome
-		}
+		maps.Copy(out, p.outcomes)
 	}
 	return out
 }

@@ -95,11 +95,9 @@ func TestScriptsAndKills(t *testing.T) {
 	for _, p := range c {
 		w := &transfers{}
 		all = append(all, w)
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			w.run(p.Addr, sha, fmt.Sprint("count:", p.ID), stop, &progress)
-		}()
+		})
 	}
 	for range 3 {
 		harness.AwaitProgress(t, &progress, 50)

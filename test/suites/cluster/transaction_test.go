@@ -232,11 +232,9 @@ func (b *bank) run(c harness.Nodes, stop <-chan struct{}) *sync.WaitGroup {
 	var wg sync.WaitGroup
 	for _, p := range c {
 		for i, step := range []func(*nodetest.Conn, *rand.Rand) error{b.transfer, b.move, b.look} {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				b.repeat(p, int64(10*p.ID+i), stop, step)
-			}()
+			})
 		}
 	}
 	return &wg

@@ -33,7 +33,7 @@ func redisVersion(t *testing.T, redis target) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range strings.Split(string(reply), "\r\n") {
+	for line := range strings.SplitSeq(string(reply), "\r\n") {
 		if version, ok := strings.CutPrefix(line, "redis_version:"); ok {
 			return version
 		}

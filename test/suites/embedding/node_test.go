@@ -601,7 +601,7 @@ func TestRightsOfOwnCommands(t *testing.T) {
 		{"~own:* -@all +hide +eval", `EVAL "return redis.pcall('hide', 'x').err and 1" 0`, ":1"},
 	} {
 		args := []any{"ACL", "SETUSER", "u", "reset", "on", "nopass"}
-		for _, rule := range strings.Fields(c.rules) {
+		for rule := range strings.FieldsSeq(c.rules) {
 			args = append(args, rule)
 		}
 		if got := text(n, args...); got != "OK" {

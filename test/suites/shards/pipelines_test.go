@@ -507,7 +507,7 @@ func (o observed) run(g *pipelineGenerator, separator string) (all string, entri
 	replicated := len(o.replica.Copy().Commands)
 	o.client.stream, o.subscriber.stream = "", ""
 	entries = o.entries(o.client, []string{strings.Join(g.lines, separator)})
-	for _, key := range strings.Fields("n 1string 2string 1list 2list 1sorted-set 1generic 2generic 1bitmap 1geo") {
+	for key := range strings.FieldsSeq("n 1string 2string 1list 2list 1sorted-set 1generic 2generic 1bitmap 1geo") {
 		o.client.do("DUMP {k}" + key)
 	}
 	o.settle()

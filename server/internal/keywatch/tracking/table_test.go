@@ -14,8 +14,7 @@ func TestLagIsWatchedWhileClientsTrack(t *testing.T) {
 		go table.Watch(t.Context())
 		isWatching := func() bool {
 			before := checks.Load()
-			time.Sleep(10 * lagInterval)
-			synctest.Wait()
+			synctest.Sleep(10 * lagInterval)
 			return checks.Load() > before
 		}
 		tracker := &Tracker{id: 1}

@@ -84,8 +84,7 @@ func TestLimitOfCursors(t *testing.T) {
 		expect(t, open(table, 2, 1, 0), errLimit.Text)
 		expect(t, table.Delete("alice", call(id, "")), "OK")
 		expect(t, open(table, 2, 1, 0), "0 more")
-		time.Sleep(idleMax)
-		synctest.Wait()
+		synctest.Sleep(idleMax)
 		if len(table.byID) != 0 || table.bytes != 0 {
 			t.Errorf("%d idle cursors are left, with %d bytes", len(table.byID), table.bytes)
 		}

@@ -24,7 +24,7 @@ func (r *recorder) Protocol() int { return r.protocol }
 func (r *recorder) Push(message []byte) { r.messages = append(r.messages, string(message)) }
 
 func words(line string) (list [][]byte) {
-	for _, word := range strings.Fields(line) {
+	for word := range strings.FieldsSeq(line) {
 		list = append(list, []byte(word))
 	}
 	return list

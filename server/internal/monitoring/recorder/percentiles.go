@@ -27,7 +27,7 @@ func FormatPercentile(f float64) string {
 // parsePercentiles parses the value of latency-tracking-info-percentiles.
 func parsePercentiles(value string) ([]float64, error) {
 	list := []float64{}
-	for _, word := range strings.Fields(value) {
+	for word := range strings.FieldsSeq(value) {
 		p, err := strconv.ParseFloat(word, 64)
 		switch {
 		case err != nil || math.IsNaN(p):

@@ -17,7 +17,7 @@ func entry(words ...string) Entry {
 func TestTheNewestEntriesAreKept(t *testing.T) {
 	var l Log
 	l.SetMax(3)
-	for _, word := range strings.Fields("a b c d") {
+	for word := range strings.FieldsSeq("a b c d") {
 		l.Add(entry(word))
 	}
 	var got []string

@@ -30,8 +30,7 @@ func TestSample(t *testing.T) {
 		go s.Sample(t.Context(), func() int64 { return 500 })
 		synctest.Wait()
 		s.Add(metric.Commands, 7)
-		time.Sleep(sampleInterval)
-		synctest.Wait()
+		synctest.Sleep(sampleInterval)
 		if s.CommandRate.Load() != 7 || s.NotePeak(100) != 500 {
 			t.Errorf("rate %d, peak %d", s.CommandRate.Load(), s.NotePeak(0))
 		}

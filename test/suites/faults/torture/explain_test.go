@@ -21,7 +21,7 @@ func history(text string) (out []*operation) {
 		op := &operation{Client: i, Seen: seen, CallMS: int64(atoi(parts[0])), ReturnMS: int64(atoi(parts[1])),
 			Unknown: parts[3] == "?", Replies: strings.Split(parts[3], "; ")}
 		op.Call, op.Return = op.CallMS*1e6, op.ReturnMS*1e6
-		for _, c := range strings.Split(parts[2], "; ") {
+		for c := range strings.SplitSeq(parts[2], "; ") {
 			op.Commands = append(op.Commands, strings.Fields(c))
 		}
 		out = append(out, op)
