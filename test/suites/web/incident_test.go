@@ -1,7 +1,6 @@
 package web_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -11,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 
 	"redoubt/test/nodetest"
@@ -97,15 +95,13 @@ const overload = `window.edit = ({overview}) => {
 func TestFirstScreen(t *testing.T) {
 	m := startCluster(t, 1)[0]
 	b := openBrowser(t)
-	b.do(chromedp.EmulateViewport(1280, 800), chromedp.ActionFunc(func(ctx context.Context) error {
-		_, err := page.AddScriptToEvaluateOnNewDocument(incident).Do(ctx)
-		return err
-	}), chromedp.Navigate("http://"+m.web+"/"))
+	b.inject(incident)
+	b.do(chromedp.EmulateViewport(1280, 800), chromedp.Navigate("http://"+m.web+"/"))
 	b.await("a healthy node", state+` === "Healthy"`)
-	b.do(chromedp.Evaluate(`window.edit = s => s.node.not_ready = ["stopping"]`, nil))
+	b.do(chromedp.Evaluate[chromedp.Void](`window.edit = s => s.node.not_ready = ["stopping"]`))
 	b.await("a node that is not ready, without an alarm", state+` === "Critical problems"`)
 
-	b.do(chromedp.Evaluate(overload, nil))
+	b.do(chromedp.Evaluate[chromedp.Void](overload))
 	for id, want := range map[string]string{
 		"alarms":       "2 min 5 s ago. Requests have waited",
 		"running":      "1.40 s on node 1: EVAL 2c21b416 <i>jobs</i>",

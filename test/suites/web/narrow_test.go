@@ -1,13 +1,10 @@
 package web_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
 
-	"github.com/chromedp/cdproto/emulation"
-	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 )
 
@@ -41,19 +38,15 @@ func TestNarrowPage(t *testing.T) {
 		"SET "+strings.Repeat("key:", 100)+" value",
 		`SET short "two words"`, "CONFIG SET slowlog-log-slower-than -1", "RAFT SNAPSHOT")
 	b := openBrowser(t)
-	b.do(chromedp.ActionFunc(func(ctx context.Context) error {
-		_, err := page.AddScriptToEvaluateOnNewDocument(longNames).Do(ctx)
-		return err
-	}), chromedp.Navigate("http://"+members[0].web+"/"))
+	b.inject(longNames)
+	b.do(chromedp.Navigate("http://"+members[0].web+"/"))
 	b.await("slow commands", `document.getElementById("slow-calls").textContent.includes("`+name+`")`)
 	b.await("a snapshot", `document.getElementById("made").textContent.includes("succeeded")`)
 	for _, scheme := range []string{"light", "dark"} {
-		b.do(emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
-			{Name: "prefers-color-scheme", Value: scheme},
-		}))
+		b.prefer(scheme)
 		for _, width := range []int64{320, 390, 600, 760, 800, 1200} {
 			b.do(chromedp.EmulateViewport(width, 800),
-				chromedp.Evaluate(`document.querySelector("details").open = true`, nil))
+				chromedp.Evaluate[chromedp.Void](`document.querySelector("details").open = true`))
 			b.await("a picture of the new width", drawn)
 			if cut := b.text(cutOff); cut != "" {
 				b.t.Errorf("at a width of %d, %s, these elements are cut off:\n%s", width, scheme, cut)
@@ -67,7 +60,7 @@ func TestNarrowPage(t *testing.T) {
 			b.t.Errorf("some cells of %s have no label", id)
 		}
 	}
-	b.do(chromedp.Evaluate(`document.querySelector("details").open = false`, nil))
+	b.do(chromedp.Evaluate[chromedp.Void](`document.querySelector("details").open = false`))
 	b.keyboard()
 	b.clean(members[0].web)
 }

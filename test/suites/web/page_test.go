@@ -13,9 +13,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
@@ -38,14 +40,17 @@ type browser struct {
 func openBrowser(t *testing.T) *browser {
 	t.Helper()
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.WindowSize(1200, 1000),
-		chromedp.WSURLReadTimeout(nodetest.Patience))
+		chromedp.StartTimeout(nodetest.Patience))
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(stop)
-	ctx, stop = chromedp.NewContext(ctx, chromedp.WithBrowserOption(chromedp.WithDialTimeout(nodetest.Patience)))
+	ctx, stop = chromedp.NewContext(ctx)
 	t.Cleanup(stop)
 	b := &browser{t: t, ctx: ctx}
-	chromedp.ListenTarget(ctx, b.note)
-	b.do(log.Enable(), network.Enable())
+	if err := chromedp.Listen(ctx, b.note); err != nil {
+		t.Fatal(err)
+	}
+	b.call(log.Enable, cdp.Empty{})
+	b.call(network.Enable, network.EnableParams{})
 	return b
 }
 
@@ -54,7 +59,7 @@ func (b *browser) note(event any) {
 	defer b.mu.Unlock()
 	switch e := event.(type) {
 	case *runtime.EventExceptionThrown:
-		b.problems = append(b.problems, e.ExceptionDetails.Error())
+		b.problems = append(b.problems, (&chromedp.ExceptionError{ExceptionDetails: e.ExceptionDetails}).Error())
 	case *runtime.EventConsoleAPICalled:
 		b.problems = append(b.problems, fmt.Sprintf("console: %s %v", e.Type, e.Args))
 	case *log.EventEntryAdded:
@@ -70,24 +75,51 @@ func (b *browser) note(event any) {
 	}
 }
 
-func (b *browser) do(actions ...chromedp.Action) {
+func (b *browser) run[T any](action chromedp.Action[T]) T {
 	b.t.Helper()
-	if err := chromedp.Run(b.ctx, actions...); err != nil {
+	result, err := chromedp.Run(b.ctx, action)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return result
+}
+
+func (b *browser) do(actions ...chromedp.Action[chromedp.Void]) {
+	b.t.Helper()
+	for _, action := range actions {
+		b.run(action)
+	}
+}
+
+func (b *browser) call[P, R any](command cdp.Command[P, R], params P) {
+	b.t.Helper()
+	if _, err := chromedp.Call(b.ctx, command, params); err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-// is reports whether a JavaScript expression is true.
-func (b *browser) is(expression string) (yes bool) {
+// inject runs a script in every later document, before the scripts of the page.
+func (b *browser) inject(script string) {
 	b.t.Helper()
-	b.do(chromedp.Evaluate("Boolean("+expression+")", &yes))
-	return yes
+	b.call(page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: script})
 }
 
-func (b *browser) text(expression string) (value string) {
+// prefer selects the "light" or "dark" colour scheme.
+func (b *browser) prefer(scheme string) {
 	b.t.Helper()
-	b.do(chromedp.Evaluate("String("+expression+")", &value))
-	return value
+	features := []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}
+	b.call(emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: features})
+}
+
+// is reports whether a JavaScript expression is true.
+func (b *browser) is(expression string) bool {
+	b.t.Helper()
+	return b.run(chromedp.Evaluate[bool]("Boolean(" + expression + ")"))
+}
+
+func (b *browser) text(expression string) string {
+	b.t.Helper()
+	return b.run(chromedp.Evaluate[string]("String(" + expression + ")"))
 }
 
 func (b *browser) await(what, expression string) {
@@ -101,8 +133,7 @@ func (b *browser) shoot(name string) {
 	if *shots == "" {
 		return
 	}
-	var png []byte
-	b.do(chromedp.FullScreenshot(&png, 100))
+	png := b.run(chromedp.FullScreenshot(100))
 	if err := os.WriteFile(filepath.Join(*shots, name+".png"), png, 0o600); err != nil {
 		b.t.Fatal(err)
 	}
@@ -217,9 +248,7 @@ func (b *browser) checkLayouts() {
 	b.t.Helper()
 	b.shoot("desktop")
 	b.contrast()
-	b.do(emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
-		{Name: "prefers-color-scheme", Value: "dark"},
-	}))
+	b.prefer("dark")
 	b.await("a dark page", `getComputedStyle(document.body).backgroundColor === "rgb(20, 23, 26)"`)
 	b.contrast()
 	b.shoot("dark")
@@ -231,7 +260,8 @@ func (b *browser) checkLayouts() {
 		}
 		b.shoot(fmt.Sprintf("dark-%d", width))
 	}
-	b.do(emulation.SetEmulatedMedia().WithFeatures(nil), chromedp.EmulateViewport(390, 844))
+	b.prefer("light")
+	b.do(chromedp.EmulateViewport(390, 844))
 	b.await("a light page", `getComputedStyle(document.body).backgroundColor === "rgb(255, 255, 255)"`)
 	b.shoot("phone")
 	b.do(chromedp.EmulateViewport(1200, 1000))
@@ -263,7 +293,7 @@ func (b *browser) contrast() {
 // keyboard checks that the page can be used with the keyboard alone.
 func (b *browser) keyboard() {
 	b.t.Helper()
-	b.do(chromedp.Evaluate(`document.activeElement.blur(), scrollTo(0, 0)`, nil))
+	b.do(chromedp.Evaluate[chromedp.Void](`document.activeElement.blur(), scrollTo(0, 0)`))
 	for _, want := range []string{"skip", "pause", "SUMMARY"} {
 		b.do(chromedp.KeyEvent(kb.Tab))
 		if got := b.text(

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
 	"redoubt/test/nodetest"
@@ -46,11 +45,8 @@ func TestScreenshots(t *testing.T) {
 				(step+1)*pointsPerStep))
 	}
 	for _, scheme := range []string{"light", "dark"} {
-		b.do(emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
-			{Name: "prefers-color-scheme", Value: scheme},
-		}))
-		var png []byte
-		b.do(chromedp.CaptureScreenshot(&png))
+		b.prefer(scheme)
+		png := b.run(chromedp.CaptureScreenshot())
 		if len(png) >= screenshotMax {
 			t.Errorf("%s: the picture has %d bytes, the limit is %d", scheme, len(png), screenshotMax)
 		}
