@@ -3,6 +3,7 @@ package command
 import (
 	"strings"
 
+	"redoubt/internal/redis/casing"
 	"redoubt/internal/redis/resp"
 )
 
@@ -20,7 +21,7 @@ var unsupportedSearch = map[string]string{
 // unknownOrUnsupported is like Unknown, with a clearer message for unsupportedSearch commands and those that Redis
 // sends to its shards. It keeps the "unknown command" prefix, which clients use for feature detection.
 func unknownOrUnsupported(args [][]byte) resp.Reply {
-	name := strings.ToUpper(string(clip(cString(args[0]), quotedMax)))
+	name := casing.ToUpper(string(clip(cString(args[0]), quotedMax)))
 	instead, listed := unsupportedSearch[name]
 	if !listed && !strings.HasPrefix(name, "_FT.") {
 		return Unknown(args)

@@ -1,10 +1,10 @@
 package following
 
 import (
-	"bytes"
 	"fmt"
 
 	"redoubt/fsm"
+	"redoubt/internal/redis/casing"
 )
 
 // LossesNamed is the number of lost keys and commands that a Copy lists by name.
@@ -22,9 +22,9 @@ func (c *Copy) lose(what string) {
 func CommandLoss(db int, args [][]byte, why string) string {
 	if len(args) > 1 {
 		return fmt.Sprintf("%.40s %+.100q in database %d: %s",
-			bytes.ToUpper(clip(args[0], 40)), clip(args[1], 100), db, why)
+			casing.ToUpper(string(clip(args[0], 40))), clip(args[1], 100), db, why)
 	}
-	return fmt.Sprintf("%.40s in database %d: %s", bytes.ToUpper(clip(args[0], 40)), db, why)
+	return fmt.Sprintf("%.40s in database %d: %s", casing.ToUpper(string(clip(args[0], 40))), db, why)
 }
 
 // KeyLoss describes a key that was skipped.

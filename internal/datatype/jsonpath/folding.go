@@ -7,94 +7,140 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"redoubt/internal/redis/casing"
 )
 
-// Replicas must agree on what (?i) matches, whichever Go release built them, so folding is frozen at Unicode 15.0.
-// Package regexp has no such option. Later versions of Unicode have only paired up letters that used to have no other
-// case, so it is enough to rewrite an expression to match those letters case-sensitively.
+// Replicas must agree on what a regular expression matches and costs, but package regexp folds case by the tables of
+// the Go release. An expression that names some of the letters in casing.Late is therefore rewritten: once to match
+// them case-sensitively, and once to be measured without them. A class with all or none of them needs neither.
 
-// lateLetters are the letters that have gained another case since Unicode 15.0, in ascending order.
-var lateLetters = func() (letters []rune) {
-	for _, span := range [][2]rune{
-		{0x19b, 0x19b}, {0x264, 0x264}, {0x390, 0x390}, {0x3b0, 0x3b0}, {0x1c89, 0x1c8a}, {0x1fd3, 0x1fd3},
-		{0x1fe3, 0x1fe3}, {0xa7cb, 0xa7cf}, {0xa7d2, 0xa7d5}, {0xa7da, 0xa7dc}, {0xfb05, 0xfb06}, {0x10d50, 0x10d65},
-		{0x10d70, 0x10d85}, {0x16ea0, 0x16eb8}, {0x16ebb, 0x16ed3},
-	} {
-		for r := span[0]; r <= span[1]; r++ {
-			letters = append(letters, r)
-		}
+const classChar = `(?:\\x\{\w+\}|\\x..|\\[0-7]{1,3}|\\.|[^\]])`
+
+var (
+	mayNameLate = regexp.MustCompile(`[^\x00-\x7f]|\\x\{|\\[67]`)
+	// atoms finds the quotations, classes, escapes and non-ASCII literals of a valid expression.
+	atoms = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|` +
+		`\[\^?(?:\](?:-` + classChar + `)?)?(?:\[:\^?\w+:\]|\\[dswDSW]|` + classChar + `(?:-` + classChar + `)?)*\]|` +
+		`\\x\{\w+\}|\\[0-7]{3}|\\.|[^\x00-\x7f]`)
+)
+
+// class is a character class or a literal, without case folding.
+type class struct {
+	literal bool
+	negated bool
+	late    []rune // the late letters that it lists
+	others  string // the other characters, in the syntax of a class
+}
+
+// rewriteLate replaces the classes and literals of a valid expression that list some, but not all, late letters.
+func rewriteLate(expression string, rewrite func(class) string) string {
+	if !mayNameLate.MatchString(expression) {
+		return expression
 	}
-	return letters
-}()
-
-// atoms finds the parts of a valid expression that can name a late letter: quotations, classes, escapes and literals.
-var atoms = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]])*\]|\\x\{\w+\}|\\[0-7]{3}|\\.|` +
-	`[^\x00-\x7f]`)
-
-// freezeFolding rewrites a valid expression so that (?i) matches what it did with Unicode 15.0.
-func freezeFolding(expression string) string {
+	replace := func(atom string) string {
+		if c := parseClass(atom); len(c.late) > 0 && len(c.late) < len(casing.Late) {
+			return rewrite(c)
+		}
+		return atom
+	}
 	return atoms.ReplaceAllStringFunc(expression, func(atom string) string {
 		quoted, isQuotation := strings.CutPrefix(atom, `\Q`)
 		if !isQuotation {
-			return freezeAtom(atom)
+			return replace(atom)
 		}
-		var text []byte
+		text := []byte(`\Q\E`) // an empty quotation still separates its neighbours
 		for _, r := range strings.TrimSuffix(quoted, `\E`) {
-			text = append(text, freezeAtom(fmt.Sprintf(`\x{%x}`, r))...)
+			text = append(text, replace(fmt.Sprintf(`\x{%x}`, r))...)
 		}
-		return `\Q\E` + string(text) // an empty quotation still separates its neighbours
+		return string(text)
 	})
 }
 
-func freezeAtom(atom string) string {
-	listed := atom
+func parseClass(atom string) class {
 	body, negated := strings.CutPrefix(atom, "[^")
-	switch {
-	case negated && body[0] == '^':
-		listed = `[\` + body
-	case negated:
-		listed = "[" + body
+	c := class{literal: atom[0] != '[', negated: negated}
+	if negated {
+		atom = "[" + body
+		if body[0] == '^' {
+			atom = `[\` + body
+		}
 	}
-	others, late := splitLate(listed)
-	lacksPartner := func(r rune) bool { return !slices.Contains(late, unicode.SimpleFold(r)) }
-	switch {
-	case !slices.ContainsFunc(late, lacksPartner):
-		return atom
-	case negated:
-		unlisted := slices.DeleteFunc(slices.Clone(lateLetters), func(r rune) bool { return slices.Contains(late, r) })
-		return fmt.Sprintf("(?:[^%s%s]|(?-i:[%s]))", others, string(lateLetters), string(unlisted))
-	case others == "":
-		return fmt.Sprintf("(?-i:[%s])", string(late))
-	}
-	return fmt.Sprintf("(?:[%s]|(?-i:[%s]))", others, string(late))
-}
-
-// splitLate returns the late letters of a literal or class, and its other characters in the syntax of a class.
-func splitLate(atom string) (others string, late []rune) {
 	tree, err := syntax.Parse(atom, syntax.Perl)
-	if err != nil || tree.Flags&syntax.FoldCase != 0 { // the flag marks a class of both cases of one letter
-		return "", nil
+	if err != nil {
+		return c
 	}
 	spans := tree.Rune
 	if tree.Op == syntax.OpLiteral {
-		spans = []rune{tree.Rune[0], tree.Rune[0]}
-	}
-	var text []byte
-	add := func(low, high rune) {
-		if low <= high {
-			text = fmt.Appendf(text, `\x{%x}-\x{%x}`, low, high)
+		r := tree.Rune[0]
+		spans = []rune{r, r}
+		if tree.Flags&syntax.FoldCase != 0 { // a class of both cases of one letter
+			spans = append(spans, unicode.SimpleFold(r), unicode.SimpleFold(r))
 		}
 	}
+	var others []byte
 	for span := range slices.Chunk(spans, 2) {
 		low, high := span[0], span[1]
-		for _, r := range lateLetters {
-			if low <= r && r <= high {
-				add(low, r-1)
-				late = append(late, r)
-				low = r + 1
-			}
+		first, _ := slices.BinarySearch(casing.Late, low)
+		end, _ := slices.BinarySearch(casing.Late, high+1)
+		for _, r := range casing.Late[first:end] {
+			others = appendRange(others, low, r-1)
+			low = r + 1
 		}
-		add(low, high)
+		c.late = append(c.late, casing.Late[first:end]...)
+		others = appendRange(others, low, high)
 	}
-	return string(text), late
+	c.others = string(others)
+	return c
+}
+
+func appendRange(dst []byte, low, high rune) []byte {
+	if low > high {
+		return dst
+	}
+	return fmt.Appendf(dst, `\x{%x}-\x{%x}`, low, high)
+}
+
+// ranges lists letters in the syntax of a class. Ranges compile faster than single letters.
+func ranges(letters []rune) (text []byte) {
+	for len(letters) > 0 {
+		n := 1
+		for n < len(letters) && letters[n] == letters[n-1]+1 {
+			n++
+		}
+		text = append(text, string([]rune{letters[0], '-', letters[n-1]})...)
+		letters = letters[n:]
+	}
+	return text
+}
+
+// frozen returns an expression that matches like the class, but never folds a late letter.
+func (c class) frozen() string {
+	switch {
+	case c.negated:
+		isListed := func(r rune) bool { return slices.Contains(c.late, r) }
+		unlisted := slices.DeleteFunc(slices.Clone(casing.Late), isListed)
+		return fmt.Sprintf("(?:[^%s%s]|(?-i:[%s]))", c.others, ranges(casing.Late), ranges(unlisted))
+	case c.others == "":
+		return fmt.Sprintf("(?-i:[%s])", ranges(c.late))
+	}
+	return fmt.Sprintf("(?:[%s]|(?-i:[%s]))", c.others, ranges(c.late))
+}
+
+// caseless returns the class with private-use characters in place of its late letters. The parser merges letters that
+// fold to each other, which would change the size of the expression.
+func (c class) caseless() string {
+	const privateUse = 0x10f000
+	var standIns []rune
+	for _, r := range c.late {
+		i, _ := slices.BinarySearch(casing.Late, r)
+		standIns = append(standIns, privateUse+rune(i))
+	}
+	switch {
+	case c.literal:
+		return string(standIns)
+	case c.negated:
+		return "[^" + string(standIns) + c.others + "]"
+	}
+	return "[" + string(standIns) + c.others + "]"
 }

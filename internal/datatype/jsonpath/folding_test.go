@@ -4,45 +4,31 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
-	"unicode"
 )
 
-// If a new release of Go fails here, add the letters that it folds to lateLetters. The checksum is that of Unicode 15.0.
-func TestLateLettersAreComplete(t *testing.T) {
-	var pairs []rune
-	for r := range rune(unicode.MaxRune) {
-		if folded := unicode.SimpleFold(r); folded != r && !slices.Contains(lateLetters, r) {
-			pairs = append(pairs, r, folded)
-		}
-	}
-	if sum := crc32.ChecksumIEEE([]byte(string(pairs))); sum != 0xa9d0862 {
-		t.Errorf("the case folding of Unicode %s has the checksum %#x", unicode.Version, sum)
-	}
-}
-
-// The checksum covers the results of package regexp in Go 1.26, which has the tables of Unicode 15.0.
+// The checksum covers the results and sizes in Go 1.26, which has the tables of Unicode 15.0.
 func TestFoldingIsFrozen(t *testing.T) {
 	parts := strings.Fields(`ɤ Ɤ ΰ ƛ \x{a7dc} \633 ά ώ k K ſ é [ [ [^ ] ] ] - - ^ \ \\ \Q \E \W [:alpha:] [:^alpha:] ` +
-		`| ( ) (?i) (?-i) (?i: * ? {2} { 2 } . \b \x{10d60}`)
+		`| ( ) (?i) (?-i) (?i: * ? {2} { 2 } . \b \x{10d60} [ɤ\x{a7cb}] -[:alpha:] ɤk| \x{a7cb}ſ|`)
 	letters := []rune("ɤꟋΰ\u1fe3ƛ\ua7dcάΆkK\u212aſsÉ-]^\\2\U00010d55\U00010d75\U00010d80")
 	random := rand.New(rand.NewPCG(1, 1))
 	sum := crc32.NewIEEE()
 	for range 30_000 {
 		var expression strings.Builder
-		expression.WriteString("(?i)^")
+		expression.WriteString([]string{"(?i)^", "(?i)", ""}[random.IntN(3)])
 		for range 1 + random.IntN(7) {
 			expression.WriteString(parts[random.IntN(len(parts))])
 		}
 		p := NewWalker(&meter{}, nil).compile(expression.String())
+		fmt.Fprint(sum, p.size)
 		for _, first := range letters {
 			subject := string([]rune{first, letters[random.IntN(len(letters))]})
 			fmt.Fprint(sum, p.compiled != nil && p.compiled.MatchString(subject))
 		}
 	}
-	if got, want := sum.Sum32(), uint32(0x84b63c54); got != want {
+	if got, want := sum.Sum32(), uint32(0x11b4c37e); got != want {
 		t.Errorf("the checksum is %#x, want %#x", got, want)
 	}
 }

@@ -77,6 +77,11 @@ func (w *Walker) compile(expression string) *pattern {
 	if err != nil {
 		return p
 	}
+	if caseless := rewriteLate(expression, class.caseless); caseless != expression {
+		if tree, err = syntax.Parse(caseless, syntax.Perl); err != nil {
+			return p
+		}
+	}
 	p.size = sizeOf(tree)
 	if p.size > patternSizeMax {
 		w.err = errPatternSize
@@ -85,7 +90,7 @@ func (w *Walker) compile(expression string) *pattern {
 		return p
 	}
 	if mayFold {
-		expression = freezeFolding(expression)
+		expression = rewriteLate(expression, class.frozen)
 	}
 	p.compiled, _ = regexp.Compile(expression)
 	return p

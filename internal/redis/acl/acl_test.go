@@ -64,6 +64,7 @@ func TestRulesAndWhatTheyAllow(t *testing.T) {
 		{"+config|get", "config get", "config set"},
 		{"+@admin -config", "", "config get;config set"},
 		{"+select|0 +select|1", "select 0;select 1", "select 2"},
+		{"+select|é +select|\ua7cb", "select É;select \ua7cb", "select \u0264"}, // see package casing
 		{"+select|0 -select", "", "select 0"},
 		{"+get ~a (+set ~b)", "get a;set b", "get b;set a"},
 		{"+get ~a (+set ~b) clearselectors", "get a", "set b"},

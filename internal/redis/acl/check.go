@@ -3,8 +3,8 @@ package acl
 import (
 	"bytes"
 	"slices"
-	"strings"
 
+	"redoubt/internal/redis/casing"
 	"redoubt/internal/redis/glob"
 )
 
@@ -143,7 +143,7 @@ func (s *selector) allows(command *Command, args [][]byte) bool {
 		return false
 	}
 	for _, first := range s.firstArgs[command.id] {
-		if strings.EqualFold(first, string(args[1])) {
+		if casing.EqualFold(first, string(args[1])) {
 			return true
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"redoubt/internal/redis/casing"
 )
 
 //lint:file-ignore ST1005 clients see these texts, which are those of Redis
@@ -432,8 +434,8 @@ func (s *selector) allow(index *Index, name string) error {
 // allowFirstArg applies "command|first-argument". Only an argument that a rule has named before can be known.
 func (s *selector) allowFirstArg(id int, name string) {
 	_, arg, _ := strings.Cut(name, "|")
-	if s.isNoted(strings.ToLower(name)) &&
-		slices.ContainsFunc(s.firstArgs[id], func(known string) bool { return strings.EqualFold(known, arg) }) {
+	if s.isNoted(casing.ToLower(name)) &&
+		slices.ContainsFunc(s.firstArgs[id], func(known string) bool { return casing.EqualFold(known, arg) }) {
 		return
 	}
 	if s.firstArgs == nil {
@@ -462,7 +464,7 @@ func (s *selector) setBit(id int, allowed bool) {
 
 // note adds the rule for a command or a category, and removes the rules that it overrides.
 func (s *selector) note(name string, allowed bool) {
-	name = strings.ToLower(name)
+	name = casing.ToLower(name)
 	if s.isNoted(name) {
 		s.rules = slices.DeleteFunc(s.rules, func(rule string) bool {
 			overridden := strings.HasPrefix(rule[1:], name) && (len(rule) == len(name)+1 || rule[len(name)+1] == '|')

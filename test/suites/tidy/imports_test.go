@@ -61,8 +61,9 @@ var stateMachine = []string{
 
 // deterministic lists the packages that compute the results of log entries.
 var deterministic = append([]string{
-	"internal/numeric/detmath", "internal/numeric/geo", "internal/redis/acl", "internal/redis/glob",
-	"internal/redis/rdb", "internal/redis/replication", "internal/redis/resp", "internal/redis/slots",
+	"internal/numeric/detmath", "internal/numeric/geo", "internal/redis/acl", "internal/redis/casing",
+	"internal/redis/glob", "internal/redis/rdb", "internal/redis/replication", "internal/redis/resp",
+	"internal/redis/slots",
 }, stateMachine...)
 
 // A restriction denies some packages an import that the layers would allow.
