@@ -266,7 +266,7 @@ func TestIndexAt(t *testing.T) {
 
 func TestEncryption(t *testing.T) {
 	f := newFixture(t)
-	old, next := must(age.GenerateX25519Identity()), must(age.GenerateX25519Identity())
+	old, next := must(age.GenerateHybridIdentity()), must(age.GenerateHybridIdentity())
 	f.encryptTo(old.Recipient().String())
 	f.log(1, 2)
 	f.base(1, "secret")

@@ -27,6 +27,7 @@ func ParseRecipients(keys []string) (Recipients, error) {
 			return Recipients{},
 				errors.New("a recipient is a private key: give its public key, which `age-keygen -y` prints")
 		}
+		//lint:ignore SA1019 its replacement rejects the X25519 keys that existing archives use
 		parsed, err := age.ParseRecipients(strings.NewReader(key))
 		if err != nil {
 			return Recipients{}, errors.New("a recipient is not a public key of age, which begins with age1")

@@ -9,6 +9,7 @@ import (
 )
 
 func TestEditedKeyFiles(t *testing.T) {
+	//lint:ignore SA1019 users have such keys
 	key := must(age.GenerateX25519Identity()).String()
 	marked := "\ufeff# Schlüssel\r\n" + key + "\r\n"
 	wide := func(order binary.ByteOrder) string {

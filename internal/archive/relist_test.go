@@ -115,7 +115,7 @@ func TestHistoryStopsAtBase(t *testing.T) {
 
 func TestSample(t *testing.T) {
 	f := newFixture(t)
-	old, next := must(age.GenerateX25519Identity()), must(age.GenerateX25519Identity())
+	old, next := must(age.GenerateHybridIdentity()), must(age.GenerateHybridIdentity())
 	f.encryptTo(old.Recipient().String())
 	f.base(1, "a")
 	f.log(1, 2)

@@ -229,7 +229,7 @@ func TestMissingRecipient(t *testing.T) {
 	c := newCluster(t)
 	plain := c.add()
 	c.settle()
-	c.add(must(age.GenerateX25519Identity()).Recipient().String())
+	c.add(must(age.GenerateHybridIdentity()).Recipient().String())
 	c.settle()
 	c.write()
 	c.settle()

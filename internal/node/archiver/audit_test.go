@@ -18,8 +18,8 @@ import (
 )
 
 // start adds three nodes, and lets them archive a base and three more segments. It returns their key.
-func (c *cluster) start() *age.X25519Identity {
-	key := must(age.GenerateX25519Identity())
+func (c *cluster) start() *age.HybridIdentity {
+	key := must(age.GenerateHybridIdentity())
 	for range 3 {
 		c.add(key.Recipient().String()).cfg.Installation = "test" // which needs a roster
 	}
@@ -41,7 +41,7 @@ func (c *cluster) namesWith(part string) (names []string) {
 }
 
 // restore reads the newest base and the log up to the last entry, and returns the hashes in that log.
-func (c *cluster) restore(key *age.X25519Identity) (hashes []archive.Hash, _ error) {
+func (c *cluster) restore(key *age.HybridIdentity) (hashes []archive.Hash, _ error) {
 	ctx := c.t.Context()
 	h := must(must(archive.OpenReader(ctx, c.store, must(archive.ParseIdentities([]string{key.String()})))).History(ctx,
 		0))
@@ -63,7 +63,7 @@ func (c *cluster) restore(key *age.X25519Identity) (hashes []archive.Hash, _ err
 }
 
 // wantRepair checks that the archive becomes restorable, and that the leader does not show "shipping" before.
-func (c *cluster) wantRepair(key *age.X25519Identity) {
+func (c *cluster) wantRepair(key *age.HybridIdentity) {
 	c.t.Helper()
 	for range 100 {
 		c.step()
@@ -154,7 +154,7 @@ func TestNewKey(t *testing.T) {
 		t.Run(fmt.Sprint("early base ", early), func(t *testing.T) {
 			c := newCluster(t)
 			c.start()
-			key := must(age.GenerateX25519Identity())
+			key := must(age.GenerateHybridIdentity())
 			for i := 2; i >= 0; i-- {
 				if early && i == 0 {
 					c.nodes[0].RequestBase()

@@ -244,7 +244,7 @@ func TestRestoreWaitsAtGapAndFork(t *testing.T) {
 
 func TestRestoreNeedsKeys(t *testing.T) {
 	s := newSite(t)
-	key := must(age.GenerateX25519Identity())
+	key := must(age.GenerateHybridIdentity())
 	s.recipients = must(archive.ParseRecipients([]string{key.Recipient().String()}))
 	s.serve(1, first)
 	s.want(History, Unset, "recover --plan")

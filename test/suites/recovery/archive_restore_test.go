@@ -20,6 +20,7 @@ import (
 
 // newAgeKey returns a public key, and the file with its private key.
 func newAgeKey(t *testing.T) (recipient, file string) {
+	//lint:ignore SA1019 users have such keys
 	identity, err := age.GenerateX25519Identity()
 	file = filepath.Join(t.TempDir(), "key")
 	if err == nil {

@@ -587,7 +587,7 @@ func TestHaltedRecoverNamesLongerCopies(t *testing.T) {
 
 func TestTokenRestoresEncryptedBackup(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
-		key, err := age.GenerateX25519Identity()
+		key, err := age.GenerateHybridIdentity()
 		if err != nil {
 			t.Fatal(err)
 		}

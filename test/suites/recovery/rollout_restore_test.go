@@ -78,8 +78,8 @@ func TestRolloutRestore(t *testing.T) {
 		return
 	}
 	partition.New(t, 0)
-	right, _ := age.GenerateX25519Identity()
-	wrong, _ := age.GenerateX25519Identity()
+	right, _ := age.GenerateHybridIdentity()
+	wrong, _ := age.GenerateHybridIdentity()
 	keys := directoryWith(t, map[string]string{"right": right.String(), "wrong": wrong.String()})
 	archive, recipient := t.TempDir(), "--archive-recipient="+right.Recipient().String()
 	key := "--restore-identity=" + filepath.Join(keys, "right")

@@ -39,7 +39,7 @@ func TestNarrowPage(t *testing.T) {
 		`SET short "two words"`, "CONFIG SET slowlog-log-slower-than -1", "RAFT SNAPSHOT")
 	b := openBrowser(t)
 	b.inject(longNames)
-	b.do(chromedp.Navigate("http://"+members[0].web+"/"))
+	b.do(chromedp.Navigate("http://" + members[0].web + "/"))
 	b.await("slow commands", `document.getElementById("slow-calls").textContent.includes("`+name+`")`)
 	b.await("a snapshot", `document.getElementById("made").textContent.includes("succeeded")`)
 	for _, scheme := range []string{"light", "dark"} {

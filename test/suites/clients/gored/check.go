@@ -93,8 +93,8 @@ func scan(ctx context.Context, c *redis.Client, key func(string) string) (any, e
 	}
 	seen := map[string]bool{}
 	iter := c.Scan(ctx, 0, key("scan:*"), 100).Iterator()
-	for iter.Next(ctx) {
-		seen[iter.Val()] = true
+	for found := range iter.Vals(ctx) {
+		seen[found] = true
 	}
 	return len(seen), iter.Err()
 }
