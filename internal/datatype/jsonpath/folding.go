@@ -13,134 +13,177 @@ import (
 
 // Replicas must agree on what a regular expression matches and costs, but package regexp folds case by the tables of
 // the Go release. An expression that names some of the letters in casing.Late is therefore rewritten: once to match
-// them case-sensitively, and once to be measured without them. A class with all or none of them needs neither.
+// them case-sensitively, and once to be measured without them. Folding cannot change a class that has all or none of
+// them.
 
 const classChar = `(?:\\x\{\w+\}|\\x..|\\[0-7]{1,3}|\\.|[^\]])`
 
 var (
 	mayNameLate = regexp.MustCompile(`[^\x00-\x7f]|\\x\{|\\[67]`)
-	// atoms finds the quotations, classes, escapes and non-ASCII literals of a valid expression.
-	atoms = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|` +
+	// atomSyntax finds the quotations, classes, escapes and non-ASCII literals of a valid expression.
+	atomSyntax = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|` +
 		`\[\^?(?:\](?:-` + classChar + `)?)?(?:\[:\^?\w+:\]|\\[dswDSW]|` + classChar + `(?:-` + classChar + `)?)*\]|` +
 		`\\x\{\w+\}|\\[0-7]{3}|\\.|[^\x00-\x7f]`)
 )
 
-// class is a character class or a literal, without case folding.
-type class struct {
-	literal bool
+// An atom is a character class or a literal, without case folding. The text between them is an atom without characters.
+type atom struct {
+	text    string
 	negated bool
 	late    []rune // the late letters that it lists
-	others  string // the other characters, in the syntax of a class
+	others  spans
 }
 
-// rewriteLate replaces the classes and literals of a valid expression that list some, but not all, late letters.
-func rewriteLate(expression string, rewrite func(class) string) string {
+// splitAtoms splits a valid expression. It returns nil if the expression needs no rewriting.
+func splitAtoms(expression string) (atoms []atom) {
 	if !mayNameLate.MatchString(expression) {
-		return expression
+		return nil
 	}
-	replace := func(atom string) string {
-		if c := parseClass(atom); len(c.late) > 0 && len(c.late) < len(casing.Late) {
-			return rewrite(c)
-		}
-		return atom
-	}
-	return atoms.ReplaceAllStringFunc(expression, func(atom string) string {
-		quoted, isQuotation := strings.CutPrefix(atom, `\Q`)
+	end := 0
+	for _, match := range atomSyntax.FindAllStringIndex(expression, -1) {
+		atoms = append(atoms, atom{text: expression[end:match[0]]})
+		end = match[1]
+		text := expression[match[0]:end]
+		quoted, isQuotation := strings.CutPrefix(text, `\Q`)
 		if !isQuotation {
-			return replace(atom)
+			atoms = append(atoms, parseAtom(text))
+			continue
 		}
-		text := []byte(`\Q\E`) // an empty quotation still separates its neighbours
+		atoms = append(atoms, atom{text: `\Q\E`}) // an empty quotation still separates its neighbours
 		for _, r := range strings.TrimSuffix(quoted, `\E`) {
-			text = append(text, replace(fmt.Sprintf(`\x{%x}`, r))...)
+			atoms = append(atoms, parseAtom(escape(r)))
 		}
-		return string(text)
-	})
+	}
+	if !slices.ContainsFunc(atoms, atom.hasSomeLate) {
+		return nil
+	}
+	return append(atoms, atom{text: expression[end:]})
 }
 
-func parseClass(atom string) class {
-	body, negated := strings.CutPrefix(atom, "[^")
-	c := class{literal: atom[0] != '[', negated: negated}
+func parseAtom(text string) atom {
+	body, negated := strings.CutPrefix(text, "[^")
+	a := atom{text: text, negated: negated}
 	if negated {
-		atom = "[" + body
+		text = "[" + body
 		if body[0] == '^' {
-			atom = `[\` + body
+			text = `[\` + body
 		}
 	}
-	tree, err := syntax.Parse(atom, syntax.Perl)
+	tree, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {
-		return c
+		return a
 	}
-	spans := tree.Rune
+	bounds := tree.Rune
 	if tree.Op == syntax.OpLiteral {
 		r := tree.Rune[0]
-		spans = []rune{r, r}
+		bounds = []rune{r, r}
 		if tree.Flags&syntax.FoldCase != 0 { // a class of both cases of one letter
-			spans = append(spans, unicode.SimpleFold(r), unicode.SimpleFold(r))
+			bounds = append(bounds, unicode.SimpleFold(r), unicode.SimpleFold(r))
 		}
 	}
-	var others []byte
-	for span := range slices.Chunk(spans, 2) {
-		low, high := span[0], span[1]
-		first, _ := slices.BinarySearch(casing.Late, low)
-		end, _ := slices.BinarySearch(casing.Late, high+1)
-		for _, r := range casing.Late[first:end] {
-			others = appendRange(others, low, r-1)
-			low = r + 1
+	var all spans
+	for pair := range slices.Chunk(bounds, 2) {
+		all = all.add(pair[0], pair[1])
+	}
+	a.late, a.others = all.cut(casing.Late)
+	return a
+}
+
+func (a atom) hasSomeLate() bool { return len(a.late) > 0 && len(a.late) < len(casing.Late) }
+
+// frozen returns an expression that matches like the atoms, but never folds a late letter.
+func frozen(atoms []atom) string {
+	var text strings.Builder
+	for _, a := range atoms {
+		switch {
+		case !a.hasSomeLate():
+			text.WriteString(a.text)
+		case a.negated:
+			_, unlisted := spansOf(casing.Late).cut(a.late)
+			fmt.Fprintf(&text, "(?:[^%s%s]|(?-i:[%s]))", a.others, spansOf(casing.Late), unlisted)
+		case len(a.others) == 0:
+			fmt.Fprintf(&text, "(?-i:[%s])", spansOf(a.late))
+		default:
+			fmt.Fprintf(&text, "(?:[%s]|(?-i:[%s]))", a.others, spansOf(a.late))
 		}
-		c.late = append(c.late, casing.Late[first:end]...)
-		others = appendRange(others, low, high)
 	}
-	c.others = string(others)
-	return c
+	return text.String()
 }
 
-func appendRange(dst []byte, low, high rune) []byte {
-	if low > high {
-		return dst
-	}
-	return fmt.Appendf(dst, `\x{%x}-\x{%x}`, low, high)
-}
-
-// ranges lists letters in the syntax of a class. Ranges compile faster than single letters.
-func ranges(letters []rune) (text []byte) {
-	for len(letters) > 0 {
-		n := 1
-		for n < len(letters) && letters[n] == letters[n-1]+1 {
-			n++
-		}
-		text = append(text, string([]rune{letters[0], '-', letters[n-1]})...)
-		letters = letters[n:]
-	}
-	return text
-}
-
-// frozen returns an expression that matches like the class, but never folds a late letter.
-func (c class) frozen() string {
-	switch {
-	case c.negated:
-		isListed := func(r rune) bool { return slices.Contains(c.late, r) }
-		unlisted := slices.DeleteFunc(slices.Clone(casing.Late), isListed)
-		return fmt.Sprintf("(?:[^%s%s]|(?-i:[%s]))", c.others, ranges(casing.Late), ranges(unlisted))
-	case c.others == "":
-		return fmt.Sprintf("(?-i:[%s])", ranges(c.late))
-	}
-	return fmt.Sprintf("(?:[%s]|(?-i:[%s]))", c.others, ranges(c.late))
-}
-
-// caseless returns the class with private-use characters in place of its late letters. The parser merges letters that
-// fold to each other, which would change the size of the expression.
-func (c class) caseless() string {
+// caseless returns the expression with private-use characters in place of its late letters. The parser merges letters
+// that fold to each other, which would change the size of the expression.
+//
+// The size is the same in all builds that rewrite. It can still differ slightly from that in Go 1.26, if the stand-ins
+// change which classes the parser finds equal at the start of two alternatives.
+func caseless(atoms []atom) string {
 	const privateUse = 0x10f000
-	var standIns []rune
-	for _, r := range c.late {
-		i, _ := slices.BinarySearch(casing.Late, r)
-		standIns = append(standIns, privateUse+rune(i))
+	var text strings.Builder
+	for _, a := range atoms {
+		class := slices.Clone(a.others)
+		for _, r := range a.late {
+			i, _ := slices.BinarySearch(casing.Late, r)
+			class = class.add(privateUse+rune(i), privateUse+rune(i))
+		}
+		switch {
+		case !a.hasSomeLate():
+			text.WriteString(a.text)
+		case a.text[0] != '[':
+			text.WriteString(escape(class[0].low))
+		case a.negated:
+			fmt.Fprintf(&text, "[^%s]", class)
+		default:
+			fmt.Fprintf(&text, "[%s]", class)
+		}
 	}
-	switch {
-	case c.literal:
-		return string(standIns)
-	case c.negated:
-		return "[^" + string(standIns) + c.others + "]"
+	return text.String()
+}
+
+func escape(r rune) string { return fmt.Sprintf(`\x{%x}`, r) }
+
+// spans is a set of characters, as inclusive ranges.
+type spans []span
+
+type span struct{ low, high rune }
+
+func spansOf(letters []rune) (set spans) {
+	for _, r := range letters {
+		set = set.add(r, r)
 	}
-	return "[" + string(standIns) + c.others + "]"
+	return set
+}
+
+// add appends a range unless it is empty. Adjacent ranges are merged, because fewer compile faster.
+func (set spans) add(low, high rune) spans {
+	switch last := len(set) - 1; {
+	case low > high:
+	case last >= 0 && set[last].high+1 == low:
+		set[last].high = high
+	default:
+		set = append(set, span{low: low, high: high})
+	}
+	return set
+}
+
+// cut returns which of the sorted letters are in the set, and the set without them.
+func (set spans) cut(letters []rune) (found []rune, rest spans) {
+	for _, s := range set {
+		first, _ := slices.BinarySearch(letters, s.low)
+		end, _ := slices.BinarySearch(letters, s.high+1)
+		for _, r := range letters[first:end] {
+			rest = rest.add(s.low, r-1)
+			s.low = r + 1
+		}
+		found = append(found, letters[first:end]...)
+		rest = rest.add(s.low, s.high)
+	}
+	return found, rest
+}
+
+// String returns the set in the syntax of a class.
+func (set spans) String() string {
+	var text []byte
+	for _, s := range set {
+		text = fmt.Appendf(text, `\x{%x}-\x{%x}`, s.low, s.high)
+	}
+	return string(text)
 }

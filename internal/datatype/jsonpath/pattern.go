@@ -77,8 +77,9 @@ func (w *Walker) compile(expression string) *pattern {
 	if err != nil {
 		return p
 	}
-	if caseless := rewriteLate(expression, class.caseless); caseless != expression {
-		if tree, err = syntax.Parse(caseless, syntax.Perl); err != nil {
+	atoms := splitAtoms(expression)
+	if atoms != nil {
+		if tree, err = syntax.Parse(caseless(atoms), syntax.Perl); err != nil {
 			return p
 		}
 	}
@@ -89,8 +90,8 @@ func (w *Walker) compile(expression string) *pattern {
 	if !w.spend(workPerPatternSize * p.size) {
 		return p
 	}
-	if mayFold {
-		expression = rewriteLate(expression, class.frozen)
+	if mayFold && atoms != nil {
+		expression = frozen(atoms)
 	}
 	p.compiled, _ = regexp.Compile(expression)
 	return p
