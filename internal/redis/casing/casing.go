@@ -7,8 +7,10 @@ package casing
 
 import (
 	"slices"
+	"sort"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 // Late holds the letters that have gained another case since Unicode 15.0, in ascending order.
@@ -34,18 +36,28 @@ func isLate(r rune) bool {
 }
 
 // ToLower is like strings.ToLower.
-func ToLower(s string) string { return to(unicode.LowerCase, s) }
+func ToLower(s string) string { return strings.Map(LowerRune, s) }
 
 // ToUpper is like strings.ToUpper.
-func ToUpper(s string) string { return to(unicode.UpperCase, s) }
+func ToUpper(s string) string { return strings.Map(upperRune, s) }
 
-func to(wanted int, s string) string {
-	return strings.Map(func(r rune) rune {
-		if isLate(r) {
-			return r
-		}
-		return unicode.To(wanted, r)
-	}, s)
+// LowerRune is like unicode.ToLower.
+func LowerRune(r rune) rune {
+	if r < utf8.RuneSelf {
+		return unicode.ToLower(r)
+	}
+	i := sort.Search(len(caseRuns), func(i int) bool { return caseRuns[i].last >= r })
+	if i < len(caseRuns) && r >= caseRuns[i].first && (r-caseRuns[i].first)%caseRuns[i].stride == 0 {
+		return r + caseRuns[i].delta
+	}
+	return r
+}
+
+func upperRune(r rune) rune {
+	if isLate(r) {
+		return r
+	}
+	return unicode.ToUpper(r)
 }
 
 // EqualFold is like strings.EqualFold.

@@ -15,15 +15,17 @@ func TestCasingIsFrozen(t *testing.T) {
 		s := "\xff" + string(r)
 		lower, upper := ToLower(s)[3:], ToUpper(s)[3:]
 		folded := unicode.SimpleFold(r)
-		folds := folded != r && EqualFold("a"+string(r), "A"+string(folded))
-		if folds || lower != s[1:] || upper != s[1:] {
-			fmt.Fprint(sum, r, lower, upper, folds)
+		if !EqualFold("a"+string(r), "A"+string(folded)) {
+			folded = r
+		}
+		if folded != r || lower != s[1:] || upper != s[1:] {
+			fmt.Fprint(sum, r, lower, upper, folded)
 		}
 		if !EqualFold("a"+s, "A"+s) {
 			t.Fatalf("%U differs from itself", r)
 		}
 	}
-	if got, want := sum.Sum32(), uint32(0xa0e0ed7b); got != want {
+	if got, want := sum.Sum32(), uint32(0x973dbfe2); got != want {
 		t.Errorf("with Unicode %s the checksum is %#x, want %#x", unicode.Version, got, want)
 	}
 }

@@ -1,6 +1,10 @@
 package text
 
-import "unicode/utf8"
+import (
+	"unicode/utf8"
+
+	"redoubt/internal/redis/casing"
+)
 
 // AppendFolded appends the case-folded text, so that Maße and MASSE compare equal. Invalid UTF-8 is copied unchanged.
 // Indexes store the result, so any change requires a new cluster version.
@@ -9,21 +13,21 @@ func AppendFolded(dst, text []byte) []byte {
 		r, size := utf8.DecodeRune(text)
 		switch {
 		case r < utf8.RuneSelf:
-			dst = append(dst, byte(lowerRune(r)))
+			dst = append(dst, byte(casing.LowerRune(r)))
 		case r == utf8.RuneError:
 			dst = append(dst, text[:size]...)
 		case foldings[r] != "":
 			dst = append(dst, foldings[r]...)
 		default:
-			dst = utf8.AppendRune(dst, lowerRune(r))
+			dst = utf8.AppendRune(dst, casing.LowerRune(r))
 		}
 		text = text[size:]
 	}
 	return dst
 }
 
-// foldings holds the full case foldings of Unicode 14.0.0 that differ from caseRuns. It omits Cherokee, whose folding
-// to upper case joins the same pairs of letters.
+// foldings holds the full case foldings of Unicode 14.0.0 that differ from the lower case. It omits Cherokee, whose
+// folding to upper case joins the same pairs of letters.
 var foldings = map[rune]string{
 	0xb5: "\u03bc", 0xdf: "ss", 0x130: "i\u0307", 0x149: "\u02bcn", 0x17f: "s", 0x1f0: "j\u030c", 0x345: "\u03b9",
 	0x390: "\u03b9\u0308\u0301", 0x3b0: "\u03c5\u0308\u0301", 0x3c2: "\u03c3", 0x3d0: "\u03b2", 0x3d1: "\u03b8",

@@ -6,9 +6,10 @@ package text
 
 import (
 	"iter"
-	"sort"
 	"strings"
 	"unicode/utf8"
+
+	"redoubt/internal/redis/casing"
 )
 
 // IsWordByte reports whether a byte belongs to a term without being escaped.
@@ -73,7 +74,7 @@ func Lower(text string) string {
 	lower := append(make([]byte, 0, len(text)), text[:from]...)
 	for rest := text[from:]; rest != ""; {
 		r, size := utf8.DecodeRuneInString(rest)
-		if l := lowerRune(r); l != r {
+		if l := casing.LowerRune(r); l != r {
 			lower = utf8.AppendRune(lower, l)
 		} else {
 			lower = append(lower, rest[:size]...)
@@ -81,20 +82,6 @@ func Lower(text string) string {
 		rest = rest[size:]
 	}
 	return string(lower)
-}
-
-func lowerRune(r rune) rune {
-	if 'A' <= r && r <= 'Z' {
-		return r + 'a' - 'A'
-	}
-	if r < utf8.RuneSelf {
-		return r
-	}
-	i := sort.Search(len(caseRuns), func(i int) bool { return caseRuns[i].last >= r })
-	if i < len(caseRuns) && r >= caseRuns[i].first && (r-caseRuns[i].first)%caseRuns[i].stride == 0 {
-		return r + caseRuns[i].delta
-	}
-	return r
 }
 
 // UpperASCII converts the ASCII letters in text to upper case.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+	"unicode/utf8"
 )
 
 func TestTerms(t *testing.T) {
@@ -30,7 +31,7 @@ func TestTerms(t *testing.T) {
 func TestTermsAreFrozen(t *testing.T) {
 	sum := sha256.New()
 	for r := range rune(unicode.MaxRune) {
-		if lower := lowerRune(r); lower != r {
+		if lower := []rune(Lower(string(r)))[0]; lower != r && utf8.ValidRune(r) {
 			fmt.Fprint(sum, r, lower)
 		}
 	}

@@ -1,10 +1,10 @@
-package text
+package casing
 
 // caseRun indicates that every stride-th character from first to last becomes lower case by adding delta.
 type caseRun struct{ first, last, stride, delta rune }
 
-// caseRuns holds the simple lower-case mappings of Unicode 15.0.0 beyond ASCII. Terms are part of the replicated state,
-// so they must not depend on package unicode, whose tables change with the release of Go.
+// caseRuns holds the simple lower-case mappings of Unicode 15.0.0 beyond ASCII. Search indexes store the result, so
+// it must hold even in a build whose Go release has letters that Late does not list yet.
 var caseRuns = []caseRun{
 	{0xc0, 0xd6, 1, 32}, {0xd8, 0xde, 1, 32}, {0x100, 0x12e, 2, 1}, {0x130, 0x130, 1, -199},
 	{0x132, 0x136, 2, 1}, {0x139, 0x147, 2, 1}, {0x14a, 0x176, 2, 1}, {0x178, 0x178, 1, -121},
