@@ -1,5 +1,6 @@
-// The post-quantum key exchange would take a fifth of each of the many handshakes between peers.
+// Peers shake hands often, so they use X25519: the post-quantum key exchange and its fallback, P-384, cost much more.
 //go:debug tlsmlkem=0
+//go:debug tlsdemote256ecc=0
 
 package chaos
 
