@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/cluster/health"
+	"redoubt/internal/system/await"
 )
 
 // transferBackoff is the number of election timeouts between a failed leadership transfer and the next attempt. Writes
@@ -317,7 +318,8 @@ func (p *priorities) handleBid(from, term, priority, applied uint64) {
 	b.goal = p.state.lastIndex
 	b.goalAt = now
 	if behind <= p.time.election()/2 && p.isDue(from) && p.transfer(from) == nil {
-		p.offers[from] = offerHistory{min(2*p.probation(from), priorityCooldown), now}
+		backoff := await.Backoff{Delay: p.probation(from)}
+		p.offers[from] = offerHistory{backoff.Next(0, priorityCooldown), now}
 		b.since = now
 		p.logger.Info("leadership is handed over: a voter has a higher priority", zap.Uint64("to", from))
 	}
