@@ -68,11 +68,7 @@ func TestFollowProducers(t *testing.T) {
 		"XADD s IDMP p i 1-0 a b", "XADD s IDMP p i * a b", "XADD s MAXLEN = 2 IDMPAUTO p 2-0 IDMP c",
 		"XADD s IDMPAUTO p * IDMP c", "SET end 1",
 	} {
-		words := strings.Fields(line)
-		sync += fmt.Sprintf("*%d\r\n", len(words))
-		for _, word := range words {
-			sync += fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)
-		}
+		sync += string(nodetest.Command(strings.Fields(line)...))
 	}
 	node := startFollower(t, nil)
 	host, port, _ := net.SplitHostPort(nodetest.FakeMaster(t, sync))

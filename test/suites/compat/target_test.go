@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"redoubt/test/compat"
+	"redoubt/test/nodetest"
 )
 
 // target is a server, or a command table in memory. Only one client uses it at a time.
@@ -244,11 +245,7 @@ func (r *remote) call(args []string) (reply []byte, err error) {
 	if err := r.conn.SetDeadline(time.Now().Add(callTimeout)); err != nil {
 		return nil, err
 	}
-	out := fmt.Appendf(nil, "*%d\r\n", len(args))
-	for _, arg := range args {
-		out = fmt.Appendf(out, "$%d\r\n%s\r\n", len(arg), arg)
-	}
-	if _, err := r.conn.Write(out); err != nil {
+	if _, err := r.conn.Write(nodetest.Command(args...)); err != nil {
 		return nil, err
 	}
 	return compat.ReadFrame(r.in)

@@ -128,11 +128,7 @@ func (f *fixture) dial() *conn {
 }
 
 func (c *conn) call(args ...string) string {
-	request := fmt.Sprintf("*%d\r\n", len(args))
-	for _, arg := range args {
-		request += fmt.Sprintf("$%d\r\n%s\r\n", len(arg), arg)
-	}
-	if _, err := io.WriteString(c, request); err != nil {
+	if _, err := c.Write(nodetest.Command(args...)); err != nil {
 		c.f.Fatal(err)
 	}
 	return strings.Join(c.reply(), " ")
