@@ -36,9 +36,10 @@ func (d *disaster) runClones() {
 	for _, clone := range clones {
 		clone.Launch()
 	}
+	member := "at the clone of " + time.Now().Format(timeOfDay) // the operator may have kept an earlier clone's timeline
 	for range 10 {
 		time.Sleep(time.Second)
-		_, _ = clones[0].call("SADD", d.ledger.key, "at the clone") // it serves only under the original's name
+		_, _ = clones[0].call("SADD", d.ledger.key, member) // it serves only under the original's name
 	}
 	scenario.Network().Heal()
 	for range 5 {
@@ -48,7 +49,7 @@ func (d *disaster) runClones() {
 	for _, clone := range clones {
 		clone.kill()
 	}
-	if reply, err := d.group.leader().call("SISMEMBER", d.ledger.key, "at the clone"); reply != "0" {
+	if reply, err := d.group.leader().call("SISMEMBER", d.ledger.key, member); reply != "0" {
 		d.must(fmt.Errorf("the original has the clone's write: %s, error %v", reply, err))
 	}
 	d.struck = time.Now()
