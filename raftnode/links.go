@@ -349,7 +349,8 @@ type WipedError struct {
 func (e *WipedError) Error() string {
 	return fmt.Sprintf("node %d is refused by node %d: %s. A node that has lost its data directory may have "+
 		"forgotten votes and acknowledged writes, so it must not return under its old id. Put the old directory "+
-		"back; or, if it is gone for good, send RAFT REPLACE %d %016x to another node and start this one again",
+		"back; or, if it is gone for good, send RAFT REPLACE %d %016x to another node and start this one again. "+
+		"If a majority has lost its data, run `redoubt recover --plan` at a node that has not",
 		e.NodeID, e.Peer, e.Detail, e.NodeID, e.Incarnation)
 }
 

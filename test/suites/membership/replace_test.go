@@ -19,7 +19,8 @@ func replaceAsAdvised(t *testing.T, p *harness.Node, other *harness.Node) {
 	if code := p.AwaitExit(nodetest.Patience); code == 0 {
 		t.Error("exit code 0")
 	}
-	if out := nodetest.Tail(p.Output(), 2000); !strings.Contains(out, "must not return under its old id") {
+	if out := nodetest.Tail(p.Output(), 2000); !strings.Contains(out, "must not return under its old id") ||
+		!strings.Contains(out, "recover --plan") {
 		t.Errorf("the node printed:\n%s", out)
 	}
 	_, advice, _ := strings.Cut(p.Output(), "send RAFT REPLACE ")
