@@ -191,6 +191,13 @@ type target struct {
 	addr string
 }
 
+func (to target) String() string {
+	if to.id == 0 {
+		return "the node at " + to.addr
+	}
+	return fmt.Sprint("node ", to.id)
+}
+
 // open connects to the peer, performs the handshake, and returns the peer's hello.
 func (t *TCP) open(ctx context.Context, to target, first opening) (*stream, Hello, error) {
 	s, hello, err := t.connect(ctx, to, first)
@@ -243,8 +250,8 @@ func (t *TCP) negotiateTLS(ctx context.Context, to target, first opening) (*stre
 		return s, hello, err
 	case t.tls.required():
 		t.avoid(to, err)
-		return nil, hello, Refuse(RefusedTLS, to.id, "TLS with node %d failed, and this node has Config.PeerTLS %s: %v",
-			to.id, mode, err)
+		return nil, hello, Refuse(RefusedTLS, to.id, "TLS with %v failed, and this node has Config.PeerTLS %s: %v",
+			to, mode, err)
 	}
 	s, hello, plainErr := t.dial(ctx, to, first, false)
 	if plainErr != nil {
@@ -325,7 +332,7 @@ func (to target) readGreeting(s *stream) (reply greeting, msg []byte, err error)
 		return reply, nil, err
 	}
 	if err := json.Unmarshal(msg, &reply); err != nil {
-		return reply, nil, fmt.Errorf("malformed answer of node %d: %w", to.id, err)
+		return reply, nil, fmt.Errorf("malformed answer of %v: %w", to, err)
 	}
 	return reply, msg, nil
 }
@@ -340,11 +347,11 @@ func (to target) prove(s *stream, first opening, hello, msg []byte, reply greeti
 		return reply, nil
 	case reply.Refused != nil:
 		return reply, Refuse(RefusedSecret, self,
-			"node %d refuses this node without a proof of the cluster secret, with the reason %.300q",
-			to.id, reply.Refused.Detail)
+			"%v refuses this node without a proof of the cluster secret, with the reason %.300q",
+			to, reply.Refused.Detail)
 	default:
-		return reply, Refuse(RefusedSecret, to.id, "node %d has no cluster secret, and this node requires it: set "+
-			"Config.Secrets on all nodes", to.id)
+		return reply, Refuse(RefusedSecret, to.id, "%v has no cluster secret, and this node requires it: set "+
+			"Config.Secrets on all nodes", to)
 	}
 	transcript, err := exchange(s, hello, msg)
 	if err != nil {
@@ -360,8 +367,8 @@ func (to target) prove(s *stream, first opening, hello, msg []byte, reply greeti
 	}
 	if !keys.Proves(wire.Accepter, proof) {
 		return reply, Refuse(RefusedSecret, self,
-			"node %d does not accept the cluster secret of this node, or has a different one: "+
-				"the first line of this node's Config.Secrets must also be in that of the other node", to.id)
+			"%v does not accept the cluster secret of this node, or has a different one: "+
+				"the first line of this node's Config.Secrets must also be in that of the other node", to)
 	}
 	s.authenticate(keys, wire.Opener, wire.Accepter)
 	reply, _, err = to.readGreeting(s)

@@ -234,7 +234,7 @@ func (s seed) join(secrets *wire.Secrets, request []string) (members []byte, err
 		} else {
 			members, err = s.prove(offer, request)
 		}
-		if !errors.Is(err, errOtherSecret) {
+		if !errors.Is(err, ErrOtherSecret) {
 			break
 		}
 	}

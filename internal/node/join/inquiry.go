@@ -12,6 +12,7 @@ var (
 	ErrEarlierRelease = errors.New("it runs an earlier release")
 	ErrLoading        = errors.New("it is loading its data")
 	ErrNoLogin        = errors.New("it requires a valid password")
+	ErrOtherSecret    = errors.New("it has another cluster secret")
 	errNotLetIn       = errors.New("it waits too, and does not let this node in: check Config.JoinPassword, " +
 		"Config.Secrets and its protected mode")
 )

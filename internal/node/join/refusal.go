@@ -13,7 +13,6 @@ import (
 
 // The causes of refusals, besides the errors of Inquire.
 var (
-	errOtherSecret    = errors.New("the seed has another secret")
 	errPastVersion    = errors.New("the cluster is beyond the offered version")
 	errInvalidVersion = errors.New("the seed does not understand what follows the version")
 )
@@ -46,7 +45,7 @@ func decodeRefusal(reply peer.Error) refusal {
 	case reply.Cause == resp.CauseNoLogin:
 		r.cause = ErrNoLogin
 	case reply.Text == errWrongSecret.Text, reply.Text == errNoProof.Text:
-		r.cause = errOtherSecret
+		r.cause = ErrOtherSecret
 	case reply.Text == "ERR invalid version":
 		r.cause = errInvalidVersion
 	case reply.Text == "ERR invalid address or incarnation": // an inquiry has neither

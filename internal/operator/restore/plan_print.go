@@ -23,7 +23,7 @@ func (p *planner) print(out io.Writer, rows []row, isComplete bool) {
 		p.printCopies(out, sh)
 	}
 	for _, note := range p.notes {
-		printLine(out, "%s", nodeinfo.InFlags(note))
+		printLine(out, "%s", note)
 		fmt.Fprintln(out)
 	}
 	if len(rows) == 0 && isComplete {
@@ -41,7 +41,7 @@ func (p *planner) print(out io.Writer, rows []row, isComplete bool) {
 
 // printLine prints a line that may contain the words of other nodes or of an object store.
 func printLine(out io.Writer, format string, args ...any) {
-	fmt.Fprintln(out, console.Printable(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(out, console.Printable(nodeinfo.InFlags(fmt.Sprintf(format, args...))))
 }
 
 // ofShard names a shard for use after a noun, unless the cluster has only one.
@@ -183,6 +183,9 @@ func (p *planner) describeOption(o option) []string {
 	}
 	for _, l := range o.losses {
 		lines = append(lines, "Gives up "+l.describe()+".")
+	}
+	if o.step.Source.Kind == history.FromArchive && len(o.losses) == 0 && p.at.IsZero() {
+		lines = append(lines, "Any later writes had not been archived yet, and are lost.")
 	}
 	if o.step.Consent.Separate && o.shard.foreign.Store != nil {
 		lines = append(lines, "Also change --archive to an empty one, or nothing is archived.")

@@ -142,6 +142,9 @@ func (site Site) survey(ctx context.Context, local *recovery.Description) (*scen
 		return nil, fmt.Errorf("%s rejects the login: pass a client password with --password-file, or the "+
 			"cluster secret with --cluster-secret-file", first.Addr)
 	}
+	if len(s.members) == 0 && errors.Is(first.Err, join.ErrOtherSecret) {
+		return nil, fmt.Errorf("%s rejects the login: pass its cluster secret with --cluster-secret-file", first.Addr)
+	}
 	if len(s.members) == 0 {
 		return nil, fmt.Errorf("neither a node nor %s shows any data. Start the nodes, even on empty directories, "+
 			"and run this command with the settings and secrets of one of them: %s is %s: %w", site.Config.DataDir,

@@ -81,6 +81,30 @@ func TestPlanAsksForClientPassword(t *testing.T) {
 	})
 }
 
+func TestPlanAsksForClusterSecret(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		secretFile := func(text string) string {
+			path := filepath.Join(t.TempDir(), "secret")
+			if err := os.WriteFile(path, []byte(strings.Repeat(text, 8)), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			return "--cluster-secret-file=" + path
+		}
+		r := startWith(t, 3, secretFile("right"))
+		wrong := secretFile("wrong")
+		for _, args := range [][]string{nil, {wrong}} {
+			out, _ := harness.Run(append([]string{"recover", "--plan", "--addr", r.all[0].Addr}, args...)...)
+			harness.MustContain(t, out, "pass its cluster secret")
+		}
+
+		odd := r.all[2]
+		odd.Args = append(odd.Args, wrong, "--self-heal")
+		launchEmpty(odd)
+		awaitInLog(t, odd, "waiting to start")
+		harness.MustContain(t, harness.Plan(odd), "the node at ", "this node's --cluster-secret-file")
+	})
+}
+
 func TestTokenRecoversLostMajority(t *testing.T) {
 	for _, flag := range []string{"--self-heal=yes", "--self-heal=no", "--max-cluster-version=4"} {
 		t.Run(flag, func(t *testing.T) {
@@ -283,7 +307,7 @@ func TestPlanWarnsOfUnseenMajority(t *testing.T) {
 		}
 		launchEmpty(r.all[0])
 		awaitInLog(t, r.all[0], "waiting to start")
-		harness.MustContain(t, harness.Plan(r.all[0]), "form a majority")
+		harness.MustContain(t, harness.Plan(r.all[0]), "form a majority", "had not been archived")
 	})
 }
 
