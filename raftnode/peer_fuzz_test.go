@@ -62,7 +62,7 @@ func (f *script) message(s *steppedGroup) *pb.Message {
 	return m
 }
 
-// FuzzPeer: no input from a peer makes a node panic or fail, whatever its state.
+// FuzzPeer: no input from a peer makes a node panic, and only the notice of its removal makes it stop.
 func FuzzPeer(f *testing.F) {
 	f.Add(false, []byte{2, 0, 0, 0, 1 << 4, 0, 0})        // a heartbeat in the current term
 	f.Add(false, []byte{2, 1, 0, 0, 5, 0, 0})             // with a commit index beyond the log
@@ -93,6 +93,9 @@ func FuzzPeer(f *testing.F) {
 			case 0xfe:
 				script.byte()
 				n := min(int(script.byte()), len(script.b))
+				if n > 0 && script.b[0] == frameRemoved {
+					return
+				}
 				s.receive(2, script.b[:n:n])
 				script.b = script.b[n:]
 				s.run()
