@@ -119,14 +119,16 @@ func caseless(atoms []atom) string {
 	const privateUse = 0x10f000
 	var text strings.Builder
 	for _, a := range atoms {
+		if !a.hasSomeLate() {
+			text.WriteString(a.text)
+			continue
+		}
 		class := slices.Clone(a.others)
 		for _, r := range a.late {
 			i, _ := slices.BinarySearch(casing.Late, r)
 			class = class.add(privateUse+rune(i), privateUse+rune(i))
 		}
 		switch {
-		case !a.hasSomeLate():
-			text.WriteString(a.text)
 		case a.text[0] != '[':
 			text.WriteString(escape(class[0].low))
 		case a.negated:
