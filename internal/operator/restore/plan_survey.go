@@ -138,20 +138,25 @@ func (site Site) survey(ctx context.Context, local *recovery.Description) (*scen
 		s.addLocal(*local)
 		s.askKnown(ctx)
 	}
-	if len(s.members) == 0 && errors.Is(first.Err, join.ErrNoLogin) {
-		return nil, fmt.Errorf("%s rejects the login: pass a client password with --password-file, or the "+
-			"cluster secret with --cluster-secret-file", first.Addr)
-	}
-	if len(s.members) == 0 && errors.Is(first.Err, join.ErrOtherSecret) {
-		return nil, fmt.Errorf("%s rejects the login: pass its cluster secret with --cluster-secret-file", first.Addr)
-	}
 	if len(s.members) == 0 {
-		return nil, fmt.Errorf("neither a node nor %s shows any data. Start the nodes, even on empty directories, "+
-			"and run this command with the settings and secrets of one of them: %s is %s: %w", site.Config.DataDir,
-			first.Addr, first.State, cmp.Or(first.Err, errors.New("it is opening its data")))
+		return nil, site.noDataError(first)
 	}
 	s.group()
 	return &s.scene, ctx.Err()
+}
+
+// noDataError explains an empty survey by the answer of the first node that it asked.
+func (site Site) noDataError(first inquiry.Answer) error {
+	switch {
+	case errors.Is(first.Err, join.ErrNoLogin):
+		return fmt.Errorf("%s rejects the login: pass a client password with --password-file, or the "+
+			"cluster secret with --cluster-secret-file", first.Addr)
+	case errors.Is(first.Err, join.ErrOtherSecret):
+		return fmt.Errorf("%s rejects the login: pass its cluster secret with --cluster-secret-file", first.Addr)
+	}
+	return fmt.Errorf("neither a node nor %s shows any data. Start the nodes, even on empty directories, "+
+		"and run this command with the settings and secrets of one of them: %s is %s: %w", site.Config.DataDir,
+		first.Addr, first.State, cmp.Or(first.Err, errors.New("it is opening its data")))
 }
 
 func (s *surveyor) setContact(a inquiry.Answer) {
