@@ -1,8 +1,8 @@
 // Package casing maps letters between cases as Unicode 15.0 does, whichever Go release builds it. Replicas must agree
 // on the result, so code that applies a log entry uses it instead of package strings, unless the text is ASCII.
 //
-// Later versions of Unicode have only paired up letters that used to have no other case. It is therefore enough to
-// leave those late letters alone.
+// Lower case comes from a table. Upper case and folding use package unicode, but skip the letters in Late: later
+// versions of Unicode have only paired up letters that used to have no other case.
 package casing
 
 import (
