@@ -419,8 +419,8 @@ const (
 	// callersWait is how long the first initial member of a strict bootstrap listens for members of an earlier cluster.
 	// Such members redial every second.
 	callersWait = 1500 * time.Millisecond
-	// resumeWait, plus two election timeouts, is how long a node that could resume waits for a better option such as
-	// healing.
+	// resumeWait, plus two election timeouts, is how long a node that could resume or refuse waits for a better option
+	// such as healing.
 	resumeWait = 5 * time.Second
 	// archiveCheckTimeout bounds the archive check of a node that may bootstrap even if the archive is unreachable.
 	archiveCheckTimeout = 2 * time.Second

@@ -84,18 +84,27 @@ func (f Facts) withoutWitness() Decision {
 	case earlier != nil:
 		return f.enterEarlier(earlier)
 	case f.Dir.Condition != Empty && len(f.Peers) == 0:
-		return refuse(OnlyCopy, nil)
+		return f.refuseAlone(OnlyCopy)
 	case f.Dir.Condition != Empty:
 		return wait(NotEmpty, nil)
 	case f.Settings.FounderID == 0:
 		return f.joinUnseen()
 	case f.Settings.Restore: // a pending incarnation has no data that a restore could lose
 	case f.Dir.Pending != 0 && len(f.Peers) == 0:
-		return refuse(HalfJoined, nil)
+		return f.refuseAlone(HalfJoined)
 	case f.Dir.Pending != 0: // the node has seen a cluster before
 		return wait(NotEmpty, nil)
 	}
 	return f.bootstrap()
+}
+
+// refuseAlone refuses to start a node that knows no peers, once they have had time to dial it. That is the only way in
+// which a sole initial member can find the nodes that have joined it.
+func (f Facts) refuseAlone(why Reason) Decision {
+	if !f.Overdue {
+		return wait(Listening, nil)
+	}
+	return refuse(why, nil)
 }
 
 // lacksMajority reports whether the other members have no leader, and are too few to elect one.

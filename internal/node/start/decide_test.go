@@ -172,6 +172,8 @@ func brokenRule(f Facts, d Decision) string {
 		return "a log that still counts is withheld"
 	case (d.Reason != "") != (d.Action == Wait || d.Action == Refuse):
 		return "the reason is missing"
+	case d.Action == Refuse && len(f.Peers) == 0 && !f.Overdue && !f.Settings.Learner:
+		return "it gives up before a member could dial it"
 	case d.Reason == Occupied && (f.Incumbent == "" || d.Member.Addr == self):
 		return "it waits for a member that nobody has seen"
 	case d.Action == Found, d.Action == Restore:
@@ -298,7 +300,7 @@ func TestWaysIntoARunningCluster(t *testing.T) {
 		"succeeded":          {damaged, []Peer{running(Member{4, self, usurping})}, refuse(Removed, nil)},
 		"replaced":           {damaged, []Peer{running(Member{2, self, usurping})}, refuse(Stale, nil)},
 		"of the parent":      {damaged, []Peer{running(me), child}, refuse(OtherCluster, nil)},
-		"half joined":        {Directory{Pending: pending}, nil, refuse(HalfJoined, nil)},
+		"not dialled yet":    {Directory{Pending: pending}, nil, wait(Listening, nil)},
 		"all set aside":      {Directory{Condition: SetAside}, []Peer{{State: HasData}}, wait(NotEmpty, nil)},
 	} {
 		got := Decide(Facts{Dir: c.dir, Peers: c.peers, Settings: Settings{Addr: self, FounderID: 2, SelfHeal: true}})
@@ -358,4 +360,14 @@ func TestUnreachableArchive(t *testing.T) {
 
 func awaitsSelf(v View) bool {
 	return slices.ContainsFunc(v.Members, func(m Member) bool { return m.Addr == self && m.Incarnation == 0 })
+}
+
+func TestNodeThatNobodyDialsRefuses(t *testing.T) {
+	t.Parallel()
+	for why, dir := range map[Reason]Directory{HalfJoined: {Pending: pending}, OnlyCopy: {Condition: Damaged}} {
+		got := Decide(Facts{Dir: dir, Overdue: true, Settings: Settings{Addr: self, FounderID: 1, SelfHeal: true}})
+		if want := refuse(why, nil); got != want {
+			t.Errorf("%+v: %+v, want %+v", dir, got, want)
+		}
+	}
 }

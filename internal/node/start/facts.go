@@ -29,7 +29,7 @@ type Facts struct {
 	Announced uint64
 	// Listened is set once members at unknown addresses have had time to dial this node.
 	Listened bool
-	// Overdue is set once a node that could resume has waited long enough for a better option.
+	// Overdue is set once a node that could resume or refuse has waited long enough for a better option.
 	Overdue bool
 	// Incumbent is another address at which a member with this node's ID and intact data recently answered, or "".
 	Incumbent string
