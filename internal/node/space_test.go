@@ -205,9 +205,8 @@ func TestDisksFull(t *testing.T) {
 		c.disks[i].empty()
 	}
 	c.spaces(raftnode.SpaceOK)
-	if got := c.do(0, "SET", "a", "1"); got != "OK" {
-		t.Errorf("SET with room again: %q", got)
-	}
+	// The cluster has room once a majority has measured it, and this node may not be among them.
+	c.eventually("SET works again", func() bool { return c.do(0, "SET", "a", "1") == "OK" })
 }
 
 // TestOneDiskFull: the cluster goes on without a node that lacks space, whether it led or not. The node
