@@ -129,7 +129,7 @@ const (
 // sinceNextRelease is the Since of the commands that Redoubt adds in its next release.
 //
 //lint:ignore U1000 a release may have no new command
-const sinceNextRelease = "0.11.0"
+const sinceNextRelease = "0.12.0"
 
 // FullName returns the name as Redis prints it: in lower case, with a bar before the subcommand ("object|freq").
 func (s *Spec) FullName() string { return s.fullName }

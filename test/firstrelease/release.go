@@ -21,6 +21,7 @@ var All = []Release{
 	{"3a486da", 3, "3a486da4d98907f92e9b9c86c2149e71a50b35d0"},
 	{"6988fce", 4, "6988fcebf3824c8fff8cdb8578dd2a407918d420"},
 	{"6127fa7", 5, "6127fa73cc95269538fc9f21c0563796a3dfecb3"},
+	{"0f19b08", 6, "0f19b08669e77fec46560e70fbe640d6331142ef"},
 }
 
 // First is the oldest release.

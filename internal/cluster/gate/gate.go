@@ -9,7 +9,7 @@ const (
 	// First is the cluster version of the first release, which has none of what is listed here.
 	First = 1
 	// Released is the cluster version of the last release.
-	Released = 5
+	Released = 6
 	// Next is the cluster version that all changes since the last release share.
 	Next = Released + 1
 )
@@ -268,26 +268,44 @@ const (
 // The gates of cluster version 6.
 const (
 	// Allowances lets a request carry a limit on the bytes that it changes, so that its rows fit on the disk.
-	Allowances = Next
+	Allowances = 6
 
 	// PausedBuilds lets a sweep leave search indexes unbuilt while disk space is low.
-	PausedBuilds = Next
+	PausedBuilds = 6
 
 	// Units lets a request contain several transactions and single calls, and logs the messages that follow its writes.
-	Units = Next
+	Units = 6
 
 	// AwaitedKeys lets a request list the keys from which its scripts must not take elements.
-	AwaitedKeys = Next
+	AwaitedKeys = 6
 
 	// FaithfulEffects sends Redis replicas the whole value of a key whose changes a command did not report, and of a
 	// copied module type. It also sends plain pops, a SELECT after each full sync, only the items that a Bloom filter
 	// took, SETBIT for a BITFIELD that only grew its key, and the fields of an index that are named like an option.
-	FaithfulEffects = Next
+	FaithfulEffects = 6
 
 	// Redis74Replicas adds the values redis-7.4 and redis-7.4+modules to replicate-for.
-	Redis74Replicas = Next
+	Redis74Replicas = 6
 
 	// Clones logs that a fork in the archive belongs to a clone, and halts a cluster that empty initial members have
 	// bootstrapped beside a survivor.
-	Clones = Next
+	Clones = 6
+)
+
+// The gates of cluster version 7.
+const (
+	// WatchedAbsence lets a transaction notice that a watched key, which was missing, has come and gone.
+	WatchedAbsence = Next
+
+	// RepeatablePops records the reply of a routed pop, so that the router can send it again.
+	RepeatablePops = Next
+
+	// StartupValues stores the settings and users that were last applied from the nodes' own configuration.
+	StartupValues = Next
+
+	// ShortKeys limits the names of new keys to 1 MB.
+	ShortKeys = Next
+
+	// RegexErrors rejects a regular expression in a JSONPath that cannot be evaluated as Redis evaluates it.
+	RegexErrors = Next
 )

@@ -26,6 +26,8 @@ var released = map[int]string{
 	5: `Ancestors CaughtRefusals ClampingSources Epochs HomeChannels HotKeys
 		Offers Replicas SearchReplies SplitKeys SpreadEvictedFirst ThriftySearch
 		UnreadVictims ValkeyCommands ValkeyNames`,
+	6: `Allowances AwaitedKeys Clones FaithfulEffects PausedBuilds Redis74Replicas
+		Units`,
 }
 
 // TestGates demands that the gates of released versions are those above, and that all others have the value Next.

@@ -130,8 +130,8 @@ staging_is_flushed() (
 
 snapshots_are_copied() { snapshot_volumes && staging_is_flushed && cluster_is_back; }
 
-released_commit=6127fa7
-released_version=5
+released_commit=0f19b08
+released_version=6
 
 # build_release makes the image of the last release, from the history of git unless $REDOUBT_OLD_BIN names its program.
 build_release() {
