@@ -45,6 +45,7 @@ done
 for page in guides/rehearse-recovery guides/upgrade guides/change-a-helm-release; do
 	edit "docs/$page.md" "s/(REDOUBT_MAX_CLUSTER_VERSION=|NEW,maxClusterVersion=)[0-9]+/\1$version/"
 done
+edit docs/getting-started/tutorial.md "s/(, version |│ dev +│ )$version\b/\1$((version + 1))/"
 edit test/suites/deploy/container/stories.sh "s/^(released_commit=).*/\1$name/; s/^(released_version=).*/\1$version/"
 
 edit test/firstrelease/release.go "/^var All/,/^}/ s/^}/\t{\"$name\", $version, \"$commit\"},\n}/"
@@ -60,7 +61,4 @@ EOF
 chmod +x "test/firstrelease/testdata/$name/inherit.sh"
 echo "Release $number is $name. To record what is new in it, add recorders to test/firstrelease/testdata/$name/make,"
 echo "and run test/firstrelease/make.sh $name before you commit."
-if [[ ${2:-} != --no-fixtures ]]; then
-	go test -tags e2e ./test/suites/exports -run TestListsMatchLastRelease -write
-	test/firstrelease/make.sh "$name"
-fi
+[[ ${2:-} == --no-fixtures ]] || test/firstrelease/make.sh "$name"
