@@ -62,7 +62,7 @@ func (ks *State) Hash(time int64) uint64 {
 	if ks.Settings.Internal.Approximates {
 		h = layout.Mix(h)
 	}
-	h += ks.Settings.Internal.LastMessage*layout.Golden + ks.Settings.replicationSum()
+	h += ks.Settings.Internal.LastMessage*layout.Golden + ks.Settings.replicationSum() + ks.absenceSum()
 	if ks.Timestamp != 0 {
 		h += layout.Mix(uint64(ks.Timestamp) * layout.Golden)
 	}
@@ -119,6 +119,9 @@ func (ks *State) Digest(r pebble.Reader, time int64) (uint64, error) {
 		writeNumbers(h, sum)
 	}
 	if sum := ks.shardSum(); sum != 0 {
+		writeNumbers(h, sum)
+	}
+	if sum := ks.absenceSum(); sum != 0 {
 		writeNumbers(h, sum)
 	}
 	for db, d := range ks.everyDB() {

@@ -108,6 +108,8 @@ type Globals struct {
 	MetaSum   uint64 // hash of the caller's meta data, which has its own row
 	Ahead     int64  // milliseconds by which log time is ahead of the time of day
 	Timestamp int64  // the last time of the log that a write was given, in microseconds
+	Removed   uint64 // from gate.WatchedAbsence on, no row with a higher version has been removed
+	Traps     *Traps
 
 	ownership    *Ownership // nil: sharding is off
 	ownershipSum uint64     // the hash of ownership
@@ -189,6 +191,8 @@ func (ks *State) WriteChanges(b *pebble.Batch, old *State) (err error) {
 	set(now.Following != before.Following, metaFollowing, now.Following.encode())
 	set(ks.Ahead != old.Ahead, metaAhead, order.AppendUint64(nil, uint64(ks.Ahead)))
 	set(ks.Timestamp != old.Timestamp, metaTimestamp, order.AppendUint64(nil, uint64(ks.Timestamp)))
+	set(ks.Removed != old.Removed, metaRemoved, order.AppendUint64(nil, ks.Removed))
+	set(ks.Traps != old.Traps, metaTraps, ks.Traps.orEmpty().encoded)
 	if ks.ownership != old.ownership || ks.Hidden != old.Hidden {
 		set(ks.ownershipSum != old.ownershipSum, metaOwnership, ks.ownership.encode())
 		set(true, metaHidden, ks.Hidden.encode())
@@ -225,13 +229,17 @@ func Read(r pebble.Reader) (State, error) {
 	if ks.Settings.Internal.Replication, err = readReplication(r); err != nil {
 		return ks, err
 	}
+	if ks.Traps, err = readTraps(r); err != nil {
+		return ks, err
+	}
 	s := &ks.Settings
 	approximates := uint32(0)
 	err = cmp.Or(readNumber(r, metaVersion, &ks.Version), readNumber(r, metaAhead, &ks.Ahead),
 		readNumber(r, metaTimestamp, &ks.Timestamp), readNumber(r, metaLastMessage, &s.Internal.LastMessage),
 		readNumber(r, metaCluster, &s.Version), readNumber(r, metaUnitMB, &s.UnitMB),
 		readNumber(r, metaChosen, &s.Chosen), readNumber(r, metaApproximates, &approximates),
-		readNumber(r, metaFsync, (*uint32)(&s.Fsync)), readNumber(r, metaSpaces, &ks.nextSpace), ks.readShard(r))
+		readNumber(r, metaFsync, (*uint32)(&s.Fsync)), readNumber(r, metaSpaces, &ks.nextSpace),
+		readNumber(r, metaRemoved, &ks.Removed), ks.readShard(r))
 	s.Internal.Approximates = approximates != 0
 	return ks, err
 }

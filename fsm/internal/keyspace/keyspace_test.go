@@ -146,6 +146,8 @@ func TestWriteAndRead(t *testing.T) {
 	old, want := freshKeyspace(), freshKeyspace()
 	want.DBs[3].Count(layout.RowInfo{Exists: true, ExpireAt: 5, Sum: 6, Bytes: 7, FieldsDue: 8}, +1)
 	want.Version, want.Ahead = 1<<40, -9
+	want.Removed = 12
+	want.Traps = want.Traps.With([]Trap{{Hash: 9, DB: 3, ID: 13, Until: 14}, {Hash: 2}})
 	s := &want.Settings
 	s.Limit = DefaultLimit
 	s.Version = 2

@@ -141,6 +141,8 @@ var (
 	metaLastMessage  = []byte{layout.TableMeta, 'p'} // Settings.Internal.LastMessage 8; missing: 0
 	metaHidden       = []byte{layout.TableMeta, 'i'} // State.Hidden 24; missing: 0
 	metaReplication  = []byte{layout.TableMeta, 'e'} // see replication.State; missing: 0
+	metaRemoved      = []byte{layout.TableMeta, 'g'} // State.Removed 8; missing: 0
+	metaTraps        = []byte{layout.TableMeta, 'k'} // see Traps; missing or empty: none
 )
 
 // metaDB returns the name of the row of a logical database.
