@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -11,6 +13,7 @@ import (
 	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
+	"redoubt/internal/cluster/startup"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/execute"
 )
@@ -37,7 +40,7 @@ var (
 // An application that wraps redoubt.Engine may implement any subset of these interfaces.
 type (
 	settingsTaker interface {
-		// OfferSettings gives the node the configured values of cluster-wide settings.
+		// OfferSettings gives the node the configured values of cluster-wide settings and users.
 		OfferSettings(values map[string]string)
 	}
 	joiner interface {
@@ -123,7 +126,7 @@ type noExtensions struct {
 }
 
 func (n noExtensions) OfferSettings(values map[string]string) {
-	if len(values) > 0 {
+	if slices.ContainsFunc(slices.Collect(maps.Keys(values)), startup.IsSetting) {
 		n.log.Warn("cluster-wide parameters have no effect: " +
 			"the engine lacks the method OfferSettings of redoubt.Engine")
 	}
