@@ -167,6 +167,20 @@ func TestMigrationOfLargeValues(t *testing.T) {
 	})
 }
 
+func TestMigrationOfLongName(t *testing.T) {
+	source, target := newMigrationMachine(t, 0, slots.All.Set()), newMigrationMachine(t, 0, slots.Set{})
+	key := append([]byte("{b}"), make([]byte, KeyBytesMax)...)
+	source.do(func(tx *Txn) { tx.Put(key, Row{Kind: String, Value: []byte("1")}) })
+	target.do(func(tx *Txn) { tx.SetVersion(gate.ShortKeys) })
+	source.copyTo(target, Round{Last: true})
+	target.serve(movedRange.Set(), Size{})
+	target.read(func(tx *Txn) {
+		if tx.Lookup(key) == nil {
+			t.Error("the key is missing")
+		}
+	})
+}
+
 func putKeys(h *migrationMachine, count int, value []byte) {
 	for first := 0; first < count; first += 1000 {
 		h.do(func(tx *Txn) {

@@ -104,6 +104,9 @@ func (tx *Txn) swapRow(key []byte, row *Row, r *replacement) {
 		tx.checkProposal(key, row)
 	}
 	tx.storeRow(key, *row, r)
+	if len(key) > KeyBytesMax {
+		tx.boundLongKey(key, row, r)
+	}
 	before, after := &r.before, &r.after
 	growth := after.Bytes - before.Bytes
 	if after.Collection != before.Collection && tx.Version() >= gate.ProportionalCost {

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"slices"
+
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/command/following"
@@ -79,7 +81,18 @@ func (c replayCommand) Name() string { return c.spec.Name }
 
 func (c replayCommand) UsesKeys() bool { return len(c.spec.Keys) > 0 || c.spec.custom }
 
-func (c replayCommand) Run(tx *fsm.Txn, args [][]byte) resp.Reply { return c.spec.run(tx, args) }
+// Run skips a write to a key whose name is too long. Aborting the unit instead would cause a full sync each time.
+func (c replayCommand) Run(tx *fsm.Txn, args [][]byte) resp.Reply {
+	isLong := func(arg []byte) bool { return len(arg) > fsm.KeyBytesMax }
+	if tx.Version() >= gate.ShortKeys && slices.ContainsFunc(args, isLong) {
+		for _, key := range c.spec.CallKeys(args) {
+			if key.Flags&(KeyOW|KeyInsert|KeyUpdate) != 0 && isLong(args[key.Index]) {
+				return fsm.ErrLongKey(args[key.Index])
+			}
+		}
+	}
+	return c.spec.run(tx, args)
+}
 
 func (c replayCommand) ReplacedKeys(args [][]byte) (positions []int) {
 	for _, key := range c.spec.CallKeys(args) {
