@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -79,4 +80,33 @@ func TestReadsTakeTheTurnUnasked(t *testing.T) {
 			t.Errorf("%+v: the read had the turn: %v; turns left: %d", c, large, len(tm.m.env.largeReads.slow))
 		}
 	}
+}
+
+// TestLargeReadsGiveUpWithoutMemory: small reads and writes do not, and the seat is released.
+func TestLargeReadsGiveUpWithoutMemory(t *testing.T) {
+	exhausted := true
+	o := testOptions(t, vfs.NewMem())
+	o.Version = gate.Next
+	o.MemoryExhausted = func() bool { return exhausted }
+	o.Exec = func(tx *Txn, args [][]byte) resp.Reply {
+		megabytes, _ := ParseInt(args[1])
+		gathered := tx.Gather()
+		for range megabytes {
+			gathered.Add(1 << 20)
+		}
+		tx.BoundReply(int64(len(args)-2) * 100 << 20)
+		return resp.OK
+	}
+	m := openMachine(t, o)
+	for _, line := range []string{"GATHER 100", "GATHER 9", "GATHER 0 reply"} {
+		if got, _ := read(t, m, 0, 0, line); !strings.HasPrefix(got, "-ERR this node has too little memory") {
+			t.Errorf("%s: got %q", line, got)
+		}
+	}
+	wantRead(t, m, 0, 0, "GATHER 8", "+OK ")
+	if got := show(apply(t, m, 1, Call{Args: [][]byte{[]byte("GATHER"), []byte("100")}})...); got != "+OK " {
+		t.Errorf("a write got %q", got)
+	}
+	exhausted = false
+	wantRead(t, m, 0, 0, "GATHER 100", "+OK ")
 }

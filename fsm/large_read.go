@@ -1,10 +1,18 @@
 package fsm
 
+import (
+	"fmt"
+
+	"redoubt/internal/redis/resp"
+)
+
 const (
 	// A read is large if it holds more than 1/largeReadShare of the size limit in memory.
 	largeReadShare = 64
 	// A large read is quick if it holds at most 1/quickReadShare of the limit, and does not use the disk.
 	quickReadShare = 4
+	// A read that holds at most 1/sparedReadShare of the limit does not fail for lack of memory, which others have used.
+	sparedReadShare = 16
 )
 
 // A readSeat admits one large read at a time.
@@ -22,6 +30,9 @@ func newLargeReadSeats() largeReadSeats {
 
 // throttleLargeRead acquires a seat if a read is large. Logged calls run one at a time anyway.
 func (tx *Txn) throttleLargeRead(bytes, limit int64) {
+	if bytes > limit/sparedReadShare {
+		tx.refuseIfExhausted(bytes, limit)
+	}
 	if bytes <= limit/largeReadShare || tx.InLog() {
 		return
 	}
@@ -31,6 +42,22 @@ func (tx *Txn) throttleLargeRead(bytes, limit int64) {
 		tx.acquireSeat(seats.quick)
 	} else {
 		tx.acquireSeat(seats.slow)
+	}
+}
+
+// refuseIfExhausted ends a read that holds so many bytes if the process has no more memory, and checks again after
+// each megabyte. The size limit is the same on all nodes, so a small one would spend its time collecting garbage or be
+// killed before the read reaches it. Writes must have the same result everywhere, and streamed replies must continue.
+func (tx *Txn) refuseIfExhausted(bytes, limit int64) {
+	isRead := tx.mode == modeRead || tx.mode == modeBetween
+	if !isRead || tx.env.exhausted == nil || bytes>>20 == tx.replies.checkedMB {
+		return
+	}
+	tx.replies.checkedMB = bytes >> 20
+	if tx.env.exhausted() {
+		tx.replies.checkedMB = 0
+		tx.refuse(resp.NewError(fmt.Sprintf("ERR this node has too little memory left for this read, which may "+
+			"otherwise hold %d MB (cache-bytes): ask for fewer elements at a time, or give it more memory", limit>>20)))
 	}
 }
 

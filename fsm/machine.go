@@ -55,6 +55,8 @@ type Options struct {
 	// MemoryShort reports whether the process is under memory pressure, in which case long reads run one at a time. It
 	// may be nil.
 	MemoryShort func() bool
+	// MemoryExhausted reports whether the heap cannot grow any further, in which case large reads fail. It may be nil.
+	MemoryExhausted func() bool
 	// Failed is called with the first error that makes the state unreliable, whether from Apply or from Pebble's
 	// background work. The replica must then stop. Failed must not block, and may be nil.
 	Failed func(error)
@@ -106,6 +108,7 @@ type environment struct {
 	seeds       atomic.Uint64 // see localSeed
 	largeReads  largeReadSeats
 	memoryShort func() bool // may be nil
+	exhausted   func() bool // Options.MemoryExhausted
 	// interrupted is done once Machine.Interrupt was called.
 	interrupted context.Context
 	interrupt   context.CancelFunc
@@ -158,6 +161,7 @@ func Open(o Options) (*Machine, error) {
 	env.halvings = cmp.Or(o.Internal.Halvings, o.Halvings)
 	env.timestamp = o.ReadTimestamp
 	env.memoryShort = o.MemoryShort
+	env.exhausted = o.MemoryExhausted
 	env.clock = o.Clock
 	env.onDiskWait = func(int64) {}
 	env.interrupted, env.interrupt = context.WithCancel(context.Background())

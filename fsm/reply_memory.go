@@ -47,6 +47,7 @@ type replyBudget struct {
 	seat        readSeat // that the call holds, or nil: see largeReadSeats
 	awaitedSeat readSeat // the call was aborted, and runs again once it holds this seat
 	usesDisk    bool     // see Txn.noteDiskUse
+	checkedMB   int64    // see Txn.refuseIfExhausted
 
 	// State of the current read.
 	views   openViews

@@ -28,6 +28,7 @@ import (
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/clock"
 	"redoubt/internal/system/failpoint"
+	"redoubt/internal/system/gctune"
 	"redoubt/internal/system/memory"
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
@@ -178,17 +179,18 @@ func (n *Node) stateOptions() fsm.Options {
 			_, err := raftnode.StateVersion(meta)
 			return err
 		},
-		Exec:          n.table.Exec,
-		Observer:      n.hub,
-		ReadTimestamp: n.timestamps.next,
-		Failed:        func(err error) { n.life.fail(fmt.Errorf("state: %w", err)) },
-		Panicked:      func(cause any, stack []byte) { timings.recordPanic("a command", cause, stack) },
-		Prefetcher:    n.table.Prefetches,
-		LongRow:       memory.MakeRoom,
-		MemoryShort:   memory.Short,
-		Clock:         func() int64 { return int64(clock()) },
-		Logger:        pebbleLogger{n.cfg.Logger.Sugar(), n.marker, n.space},
-		Events:        timings.engine(),
+		Exec:            n.table.Exec,
+		Observer:        n.hub,
+		ReadTimestamp:   n.timestamps.next,
+		Failed:          func(err error) { n.life.fail(fmt.Errorf("state: %w", err)) },
+		Panicked:        func(cause any, stack []byte) { timings.recordPanic("a command", cause, stack) },
+		Prefetcher:      n.table.Prefetches,
+		LongRow:         memory.MakeRoom,
+		MemoryShort:     memory.Short,
+		MemoryExhausted: gctune.Exhausted,
+		Clock:           func() int64 { return int64(clock()) },
+		Logger:          pebbleLogger{n.cfg.Logger.Sugar(), n.marker, n.space},
+		Events:          timings.engine(),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"math"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -116,7 +117,33 @@ func gcPercent(live uint64, available int64) int {
 func memoryLimit(budget int64, live uint64, available int64) int64 {
 	limit := max(budget+budget/4, int64(live+max(live/8, headroomMin)))
 	if available > 0 {
-		limit = min(limit, available/5*4, max(available-outsideHeap, available/2))
+		limit = min(limit, ceiling(available))
 	}
 	return limit
+}
+
+// ceiling returns the highest memory limit for the available memory.
+func ceiling(available int64) int64 {
+	return min(available/5*4, max(available-outsideHeap, available/2))
+}
+
+// Exhausted reports whether the live heap is so close to the highest memory limit that the collector runs almost
+// continuously. It may collect garbage.
+func Exhausted() bool {
+	if !isExhausted(liveBytes(), memory.Usable()) {
+		return false
+	}
+	runtime.GC() // the last collection may have seen an earlier large reply
+	return isExhausted(liveBytes(), memory.Usable())
+}
+
+func isExhausted(live, available int64) bool {
+	limit := ceiling(available)
+	return available > 0 && live > limit-min(limit/8, headroomMin)
+}
+
+func liveBytes() int64 {
+	sample := []metrics.Sample{{Name: liveHeap}}
+	metrics.Read(sample)
+	return int64(sample[0].Value.Uint64())
 }

@@ -76,3 +76,14 @@ func TestRest(t *testing.T) {
 		}
 	}
 }
+
+func TestIsExhausted(t *testing.T) {
+	for _, c := range []struct {
+		liveMB, availableMB int64
+		want                bool
+	}{{150, 256, false}, {190, 256, true}, {370, 512, false}, {390, 512, true}, {1000, 0, false}} {
+		if got := isExhausted(c.liveMB<<20, c.availableMB<<20); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}

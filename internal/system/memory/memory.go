@@ -73,14 +73,15 @@ func usable(available, limit int64) int64 {
 	return available
 }
 
-var usableAtStart = sync.OnceValue(func() int64 { return usable(Available(), limitAtStart) })
+// Usable returns the memory that was available at the start, or less if GOMEMLIMIT implies that. It is 0 if unknown.
+var Usable = sync.OnceValue(func() int64 { return usable(Available(), limitAtStart) })
 
 // Short reports whether the heap, with its garbage, takes more than half of the memory. A single call may need another
 // quarter.
 func Short() bool {
 	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(sample)
-	return usableAtStart() > 0 && int64(sample[0].Value.Uint64()) > usableAtStart()/2
+	return Usable() > 0 && int64(sample[0].Value.Uint64()) > Usable()/2
 }
 
 // large is the size of a request for which MakeRoom may be worth a collection.
