@@ -221,7 +221,9 @@ func TestSilentConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	served := make(chan error, 1)
-	go func() { served <- s.serve(newLimitedListener(ln, 4, admitAll)) }()
+	limited := newLimitedListener(ln, 4, admitAll)
+	limited.grace = time.Millisecond
+	go func() { served <- s.serve(limited) }()
 	for range 9 {
 		conn, err := net.Dial("tcp", ln.Addr().String())
 		if err != nil {
@@ -244,6 +246,38 @@ func TestSilentConnections(t *testing.T) {
 	}
 	if err := <-served; err != nil {
 		t.Error(err)
+	}
+}
+
+// TestBurstOfConnections: more clients than the limit connect before any of them sends its request.
+func TestBurstOfConnections(t *testing.T) {
+	s := newServer(t, server.Config{})
+	s.http.ReadHeaderTimeout = time.Hour
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	limited := newLimitedListener(ln, 4, admitAll)
+	limited.grace = time.Hour
+	go func() { _ = s.serve(limited) }()
+	defer s.http.Close()
+	var conns []net.Conn
+	for range 12 {
+		conn, err := net.Dial("tcp", ln.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		conns = append(conns, conn)
+	}
+	for len(limited.slots) < cap(limited.slots) {
+		time.Sleep(time.Millisecond)
+	}
+	for i, conn := range conns {
+		_, _ = conn.Write([]byte("GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"))
+		if _, err := conn.Read(make([]byte, 1)); err != nil {
+			t.Errorf("client %d got no reply: %v", i, err)
+		}
 	}
 }
 
