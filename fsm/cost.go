@@ -145,7 +145,9 @@ func (tx *Txn) AddCost(units int64) {
 		tx.cost.setLimit(tx.Cost() + attachedCostMax) // to check for an interruption again
 		return
 	}
-	if tx.InLog() {
+	if tx.InLog() && tx.Version() >= gate.NamedLimits {
+		tx.refuse(errNamedCost)
+	} else if tx.InLog() {
 		tx.refuse(errUnitCost)
 	}
 	tx.cost.setLimit(tx.Cost() + watchCost)

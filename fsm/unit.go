@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/payload"
 	"redoubt/internal/redis/resp"
@@ -91,13 +92,16 @@ var (
 	errUnitCost = resp.NewFailure(resp.CauseCost,
 		"ERR this would keep all nodes busy for too long, and was not executed: "+
 			"do it in several steps")
+	errNamedCost = resp.NewFailure(resp.CauseCost, fmt.Sprintf("ERR this would keep all nodes busy for too long "+
+		"(more than %d million steps of work), and was not executed: do it in several steps", unitCostMax/1_000_000))
 	errAllowance = resp.NewFailure(resp.CauseAllowance, "TRYAGAIN this write has to wait for disk space")
 	errAwaited   = resp.NewFailure(resp.CauseAwaited, "TRYAGAIN this script has to wait for blocked clients")
 	errUnitPanic = resp.NewError("ERR internal error: this call has failed on all nodes and has changed nothing. " +
 		"The log of the server says more")
 )
 
-func errUnitBytes(limit int64) resp.Reply {
+// ErrUnitBytes returns the error for a unit whose changes exceed the size limit.
+func ErrUnitBytes(limit int64) resp.Reply {
 	return resp.NewError(fmt.Sprintf("ERR this would change more than %d MB at once, and was not executed: "+
 		"do it in several steps, or give all nodes larger caches (cache-bytes)", limit>>20))
 }
@@ -114,7 +118,7 @@ func (u *unitState) abort(reply resp.Reply) {
 // checkBytes aborts the unit if bytes exceeds its size limit.
 func (u *unitState) checkBytes(bytes int64) {
 	if u.bytesMax > 0 && bytes > u.bytesMax {
-		u.abort(errUnitBytes(u.bytesMax))
+		u.abort(ErrUnitBytes(u.bytesMax))
 	}
 }
 
@@ -134,8 +138,14 @@ func (tx *Txn) UnitBytes() int64 {
 	if tx.isUnbounded() {
 		return 0
 	}
-	return tx.env.scaled(max(int64(tx.ks.Settings.UnitMB)<<20, unitBytesMin))
+	return tx.env.scaled(SizeLimit(tx.ks.Settings.UnitMB))
 }
+
+// SizeLimit returns the size limit in bytes for a value of Settings.UnitMB.
+func SizeLimit(unitMB uint32) int64 { return max(int64(unitMB)<<20, unitBytesMin) }
+
+// RowOverhead is what a changed row counts against the size limit besides its key and value.
+const RowOverhead = cache.EntryOverhead
 
 // boundBytes aborts the unit if its changes exceed its size limit.
 func (tx *Txn) boundBytes() { tx.unit.checkBytes(tx.changes.Charged()) }

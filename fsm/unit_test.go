@@ -166,7 +166,7 @@ func TestUnitsAreBounded(t *testing.T) {
 	m := openUnits(t, 2)
 	for _, c := range []struct{ line, want string }{
 		{"FILL 100", "+OK "},
-		{"FILL 200", "-" + errUnitBytes(unitBytesMin).Text + " "},
+		{"FILL 200", "-" + ErrUnitBytes(unitBytesMin).Text + " "},
 		{"LOOP x", "-" + errUnitCost.Text + " "},
 		{"GET fill150", "$-1 "},
 		{"GET x", "$-1 "},
@@ -193,7 +193,7 @@ func TestBoundOfPages(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := show(req.Replies...); got != "-"+errUnitBytes(1).Text+" " {
+		if got := show(req.Replies...); got != "-"+ErrUnitBytes(1).Text+" " {
 			t.Errorf("applied together %v: got %q", together, got)
 		}
 	}

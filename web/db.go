@@ -3,6 +3,7 @@ package web
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -214,7 +215,8 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, e *keyRequest) {
 	value, problem := s.body(w, r, e.caller)
 	switch problem {
 	case bodyTooLarge:
-		fail(w, http.StatusRequestEntityTooLarge, "ERR the value is larger than proto-max-bulk-len")
+		fail(w, http.StatusRequestEntityTooLarge,
+			fmt.Sprintf("ERR the value is larger than proto-max-bulk-len (%d bytes)", s.node.BodyMax()))
 	case bodyBusy:
 		busy(w)
 	case bodyBroken:

@@ -86,7 +86,7 @@ func bitField(tx *fsm.Txn, args [][]byte, readOnly bool) resp.Reply {
 	case lastBit >= 0:
 		value = grown(tx, row, lastBit)
 		if value == nil {
-			return errPadding
+			return paddingError(tx)
 		}
 	case row != nil:
 		value = row.Value

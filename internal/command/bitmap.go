@@ -179,7 +179,7 @@ func cmdSetBit(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	value := grown(tx, row, offset)
 	if value == nil {
-		return errPadding
+		return paddingError(tx)
 	}
 	shift := 7 - offset&7
 	old := value[offset/8] >> shift & 1

@@ -161,3 +161,12 @@ func eachBits(s *fsm.LongStringValue, from, end int64, fn func(part []byte, from
 		return fn(part, max(from, first)-first, min(end, at*8)-first)
 	})
 }
+
+// paddingError returns the error for a call whose padding fsm.Txn.Pad has rejected.
+func paddingError(tx *fsm.Txn) resp.Reply {
+	if tx.Version() < gate.NamedLimits {
+		return errPadding
+	}
+	return resp.NewError("ERR too many zeros would have to be made at once (more than 1 GB): " +
+		"send such commands one by one")
+}

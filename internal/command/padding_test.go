@@ -1,9 +1,12 @@
 package command
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
 )
 
@@ -32,5 +35,7 @@ func TestZerosOfAnEntry(t *testing.T) {
 		"SETRANGE a 2000000 x", ":2000001",
 		"LATER SETRANGE a 0 y", ":2000001", // needs no padding
 		"LATER SETBIT a 8 1", ":0",
+		fmt.Sprint("SETVERSION ", gate.NamedLimits), "+OK",
+		"LATER SETRANGE b 2000000 x", strings.Replace(refused, ":", " (more than 1 GB):", 1),
 	)
 }

@@ -712,7 +712,7 @@ func cmdSetRange(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	value := grown(tx, row, 8*(offset+int64(len(patch)))-1)
 	if value == nil {
-		return errPadding
+		return paddingError(tx)
 	}
 	copy(value[offset:], patch)
 	putSharedString(tx, args[1], value, keepExpiry(row))

@@ -303,8 +303,11 @@ const (
 	// StartupValues stores the settings and users that were last applied from the nodes' own configuration.
 	StartupValues = Next
 
-	// ShortKeys limits the names of new keys to 1 MB.
+	// ShortKeys limits the names of new keys to 1 MB, and rejects writes to stored keys with far longer names.
 	ShortKeys = Next
+
+	// NamedLimits states the limit in the errors for too much work and too much padding.
+	NamedLimits = Next
 
 	// RegexErrors rejects a regular expression in a JSONPath that cannot be evaluated as Redis evaluates it.
 	RegexErrors = Next

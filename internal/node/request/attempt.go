@@ -116,7 +116,7 @@ func (e *Executor) admit(req *fsm.Request, p *plan) outcome {
 		calls = wholeUnits(req, calls, e.admission.untilRoom(calls, l.full))
 	}
 	l.readOnly = req.NoWrites
-	refusals := e.refusals(req, calls, p.away, l)
+	refusals := e.admission.refuseOversized(req, calls, e.refusals(req, calls, p.away, l))
 	if refusals != nil && isIndivisible(req) {
 		return failure(nodeinfo.Refusal{Reply: refusals[decidingRefusal(refusals)]})
 	}

@@ -26,10 +26,10 @@ const (
 )
 
 var (
-	errLimit = resp.NewError(
-		"ERR this node has too many open cursors, or they take too much memory: read them to the end, or delete them")
-	errGrown = resp.NewError(
-		"ERR the cursor was ended, since the cursors of this node take too much memory: load less, or keep fewer open")
+	errLimit = resp.NewError("ERR this node has too many open cursors (4096), or they take too much memory " +
+		"(256 MB or 1/4 of maxmemory-clients): read them to the end, or delete them")
+	errGrown = resp.NewError("ERR the cursor was ended, since the cursors of this node take too much memory " +
+		"(384 MB or 3/8 of maxmemory-clients): load less, or keep fewer open")
 	errID = resp.NewError("Bad cursor ID")
 )
 
