@@ -286,14 +286,16 @@ func TestCutOverWithoutFence(t *testing.T) {
 	cutOver(p, replica.Addr+" is not fenced")
 }
 
-// TestCutOverWithLoss: the reply does not call a copy complete from which something was left out.
+// TestCutOverWithLoss: a copy from which something was left out needs consent, and is not called complete.
 func TestCutOverWithLoss(t *testing.T) {
 	t.Parallel()
 	source := newSource(t, "--databases", "32")
 	onNewConn(t, source.Addr, "SELECT 20; SET k v")
 	p := newFollowing(t, source.Addr)
 	fence(t, source)
-	cutOver(p, "1 keys or commands left out; none of its other writes is missing")
+	refusesCutOver(p, "1 keys or commands were left out")
+	harness.MustContain(t, fmt.Sprint(p.MustDo("REPLICAOF", "NO", "ONE", "FORCE")),
+		"1 keys or commands left out; none of its other writes is missing")
 }
 
 // TestCutOverInFailOver: a source whose replica was promoted is not the last word, and neither is a replica without its

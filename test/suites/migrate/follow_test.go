@@ -98,8 +98,8 @@ func TestFollow(t *testing.T) {
 	checkRefusesWrites(t, p, web)
 	checkShowsFollowing(t, p, source.Addr, web)
 
-	if reply := p.MustDo("REPLICAOF", "NO",
-		"ONE").(string); !strings.HasPrefix(reply, "OK followed "+source.Addr+" up to offset ") ||
+	if reply := p.MustDo("REPLICAOF", "NO", "ONE",
+		"FORCE").(string); !strings.HasPrefix(reply, "OK followed "+source.Addr+" up to offset ") ||
 		!strings.Contains(reply, "2 keys or commands left out") {
 		t.Errorf("REPLICAOF NO ONE: %s", reply)
 	}

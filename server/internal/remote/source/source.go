@@ -137,6 +137,10 @@ func (s *Source) End(ctx context.Context, force bool, execute func(fsm.Call) res
 				"FORCE cuts over in any case, and may lose writes", following.Printable(risk.Error()))
 		}
 	}
+	if copied := s.Status().Copy; copied.Lost > 0 && !force {
+		return syntax.Errorf("REPLICAOF NO ONE: %d keys or commands were left out, which INFO replication names. The "+
+			"cluster is still following. REPLICAOF NO ONE FORCE cuts over without them", copied.Lost)
+	}
 	reply := execute(following.EndCall())
 	if reply.IsError() || reply.IsNull() {
 		return reply
