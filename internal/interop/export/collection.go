@@ -92,11 +92,14 @@ const firstPage = 16
 
 // nextPage returns how many elements to request next, given that a request for count elements returned items.
 func nextPage(count int, items [][]byte) int {
-	size := 0
+	return max(1, min(pageBytes/(sizeOf(items)/count+1), pageMax))
+}
+
+func sizeOf(items [][]byte) (size int) {
 	for _, item := range items {
 		size += len(item)
 	}
-	return max(1, min(pageBytes/(size/count+1), pageMax))
+	return size
 }
 
 // scan calls take with each page that a command such as SSCAN returns. An element consists of group items.
@@ -177,18 +180,4 @@ func (m *master) fieldTimes(key []byte, items [][]byte) (left [][]byte, times []
 		}
 	}
 	return left, times, err
-}
-
-func (m *master) list(key []byte, to rebuild.Send) error {
-	for from, count := 0, firstPage; ; {
-		elements, err := redis.ByteSlices(m.conn.Do("LRANGE", key, from, from+count-1))
-		if err == nil {
-			err = add(to, "RPUSH", key, 1, elements)
-		}
-		if err != nil || len(elements) < count {
-			return err
-		}
-		from += count
-		count = nextPage(count, elements)
-	}
 }

@@ -3,7 +3,10 @@
 package migrate_test
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"os"
@@ -29,28 +32,72 @@ func TestExportOfExpiringKey(t *testing.T) {
 		}
 		p.MustDo(hset...)
 	}
+	out, err := exportAround(t, p, func() {
+		p.MustDo("PEXPIRE", "h", "1")
+		nodetest.Eventually(t, "the hash has expired", func() bool { return p.MustDo("EXISTS", "h") == 0 })
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := bytes.Count(out, []byte("HSET")); n == 0 || !bytes.HasSuffix(out, []byte("DEL\r\n$1\r\nh\r\n")) {
+		t.Errorf("after %d times HSET the output ends with %q", n, nodetest.Tail(string(out), 100))
+	}
+}
+
+// exportAround calls change in the middle of an export of several megabytes. The error includes the export's messages.
+func exportAround(t *testing.T, p *harness.Node, change func()) ([]byte, error) {
+	t.Helper()
 	export := exec.Command(harness.Binary, "export", "--addr", p.Addr)
-	out, err := export.StdoutPipe()
+	var stderr strings.Builder
+	export.Stderr = &stderr
+	pipe, err := export.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := export.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := out.Read(make([]byte, 1)); err != nil { // it has begun, and can't go on before more is read
+	out := bufio.NewReader(pipe)
+	if _, err := out.Peek(1); err != nil { // it has begun, and can't go on before more is read
 		t.Fatal(err)
 	}
-	p.MustDo("PEXPIRE", "h", "1")
-	nodetest.Eventually(t, "the hash has expired", func() bool { return fmt.Sprint(p.MustDo("EXISTS", "h")) == "0" })
-	rest, err := io.ReadAll(out)
+	change()
+	commands, err := io.ReadAll(out)
+	if err := cmp.Or(err, export.Wait()); err != nil {
+		return nil, fmt.Errorf("%w: %s", err, &stderr)
+	}
+	return commands, nil
+}
+
+// TestExportOfDrainingQueue: a pop shifts the pages of a list, which must not make the export skip a job.
+func TestExportOfDrainingQueue(t *testing.T) {
+	t.Parallel()
+	source, target := harness.NewNode(t, 1), harness.NewNode(t, 1)
+	source.Start()
+	target.Start()
+	pushMegabytes := func(count int) {
+		for range count {
+			push := []string{"RPUSH", "q"}
+			for range 256 {
+				push = append(push, rand.Text()+strings.Repeat("x", 4<<10))
+			}
+			source.MustDo(push...)
+		}
+	}
+	pop := func() { source.MustDo("LPOP", "q") }
+	pushMegabytes(16)
+	commands, err := exportAround(t, source, pop)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := export.Wait(); err != nil {
-		t.Fatal(err)
-	}
-	if n := bytes.Count(rest, []byte("HSET")); n == 0 || !bytes.HasSuffix(rest, []byte("DEL\r\n$1\r\nh\r\n")) {
-		t.Errorf("after %d times HSET the output ends with %q", n, nodetest.Tail(string(rest), 100))
+	loadInto(t, target.Addr, commands)
+	harness.MustRun(t, "compare", "--addr", target.Addr, "--with", source.Addr)
+
+	pushMegabytes(17)
+	_, err = exportAround(t, source, pop)
+	harness.MustContain(t, fmt.Sprint(err), `key "q": the list changes while it is read`, "--rdb")
+	if _, err := exportAround(t, source, func() {}); err != nil {
+		t.Errorf("a long list that does not change: %v", err)
 	}
 }
 
