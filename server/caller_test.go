@@ -257,7 +257,7 @@ func TestCallerThatLeavesPause(t *testing.T) {
 	s, c := newGuest(t, newFakeEngine())
 	ctx, leave := context.WithCancel(t.Context())
 	c.Until(ctx)
-	s.pause.Set(pause.Writes, time.Now().Add(50*time.Millisecond), load.Client{})
+	s.pause.Set(pause.Writes, time.Now().Add(50*time.Millisecond), load.Client{}, false)
 	leave()
 	if reply := c.Do(0, []byte("SET"), []byte("k"), []byte("v")); !strings.HasPrefix(reply.Text, "CLUSTERDOWN") {
 		t.Errorf("the call was executed after the pause: %q", reply.Text)
@@ -267,7 +267,7 @@ func TestCallerThatLeavesPause(t *testing.T) {
 // TestStopRefusesPausedCallers: a stop ends the wait of a call, but does not lift the pause.
 func TestStopRefusesPausedCallers(t *testing.T) {
 	s, c := newGuest(t, newFakeEngine())
-	s.pause.Set(pause.Writes, time.Now().Add(time.Hour), load.Client{})
+	s.pause.Set(pause.Writes, time.Now().Add(time.Hour), load.Client{}, false)
 	go s.stop.beginDraining()
 	if reply := c.Do(0, []byte("SET"), []byte("k"), []byte("v")); reply.Cause != resp.CauseClosing {
 		t.Errorf("a paused write: %q", reply.Text)
@@ -278,7 +278,7 @@ func TestStopRefusesPausedCallers(t *testing.T) {
 	if reply := c.Do(0, []byte("GET"), []byte("k")); !reply.IsNull() {
 		t.Errorf("a read that is not paused: %+v", reply)
 	}
-	s.pause.Set(pause.All, time.Now().Add(time.Hour), load.Client{})
+	s.pause.Set(pause.All, time.Now().Add(time.Hour), load.Client{}, false)
 	if reply := c.Do(0, []byte("GET"), []byte("k")); reply.Cause != resp.CauseClosing {
 		t.Errorf("a paused read: %+v", reply)
 	}

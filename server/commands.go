@@ -34,9 +34,10 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 	cluster := s.extensions.Shards()
 	others := otherClients{registry: s.clients}
 	peers := commands.Peers{
-		Engine: s.engine,
-		Nodes:  s.broker.Remote.Nodes,
-		Shards: cluster,
+		Engine:  s.engine,
+		Nodes:   s.broker.Remote.Nodes,
+		Members: s.engine.Members,
+		Shards:  cluster,
 	}
 	features := &emulation.Features{
 		Version: s.state.appliedVersion,

@@ -7,6 +7,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/server/internal/admission/pause"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
 	"redoubt/server/internal/socket/connection"
@@ -14,9 +15,9 @@ import (
 
 // isPaused reports whether CLIENT PAUSE applies to a command. passesPause may still exempt a particular call.
 func (s *session) isPaused(e *commands.Entry) bool {
-	return s.pause.Holds(e.Replicates ||
-		e.Spec.Name == "EXEC" &&
-			slices.ContainsFunc(s.Multi.Queue, func(q execute.Queued) bool { return q.Entry.Replicates }))
+	writes := e.Replicates || e.Spec.Name == "EXEC" &&
+		slices.ContainsFunc(s.Multi.Queue, func(q execute.Queued) bool { return q.Entry.Replicates })
+	return s.pause.Holds(writes) && (s.Class != clientstate.Proxied || s.pause.HoldsRouted())
 }
 
 // passesPause reports whether a paused call may run all the same, because it is an inspection, or because its scripts

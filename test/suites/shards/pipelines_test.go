@@ -85,9 +85,10 @@ var pipelineCalls = map[string]string{"ONCE": givenCalls["ONCE"], "SELECT": "SEL
 
 // entrance is a node at which clients send pipelines, and the node whose log gets their writes.
 type entrance struct {
-	addr    string
-	leader  *nodetest.Process
-	sharded bool
+	addr     string
+	leader   *nodetest.Process
+	follower *nodetest.Process // at addr; nil with shards
+	sharded  bool
 }
 
 func (e entrance) dial(t *testing.T) *recording { return &recording{Conn: harness.Dial(t, e.addr)} }
@@ -127,7 +128,8 @@ func atFollower(t *testing.T, flags ...string) entrance {
 	c.Start()
 	c.AwaitCaughtUp()
 	c.Leader().MustDo("SET", "ready", "1") // waits for the cluster version
-	return entrance{addr: c.Followers()[0].Addr, leader: c.Leader()}
+	follower := c.Followers()[0]
+	return entrance{addr: follower.Addr, leader: c.Leader(), follower: follower}
 }
 
 func atShard(shard int) func(*testing.T, ...string) entrance {
@@ -258,13 +260,14 @@ func TestPipelinesServeRemoteWaiters(t *testing.T) {
 	})
 }
 
-func TestPausedNodeDelaysOnlyOnePipeline(t *testing.T) {
+func TestStalledNodeDelaysOnlyOnePipeline(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		far := atFollower(t)
 		c := entrance{addr: far.leader.Addr}.dial(t)
 		far.block(t, 1, "BLPOP a 0")
 		far.block(t, 1, "BLPOP b 0")
-		far.dial(t).do("CLIENT PAUSE 9000 WRITE")
+		far.follower.Machine().Disk().Hang()
+		defer far.follower.Machine().Disk().Repair()
 		c.do("RPUSH a 1&CLIENT ID")
 		begun := time.Now()
 		c.do("RPUSH a 1&CLIENT ID;RPUSH b 1&CLIENT ID")

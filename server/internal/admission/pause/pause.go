@@ -13,8 +13,9 @@ import (
 
 // State is the pause of one server. The zero value pauses nothing. It is safe for concurrent use.
 type State struct {
-	mode    atomic.Int32 // a Mode; every request reads it, so it is not under the lock
-	writing atomic.Int64 // write requests between Enter and their leave function
+	mode     atomic.Int32 // a Mode; every request reads it, so it is not under the lock
+	oneShard atomic.Bool  // the other shards are not paused
+	writing  atomic.Int64 // write requests between Enter and their leave function
 
 	mu      sync.Mutex
 	until   time.Time
@@ -40,8 +41,13 @@ func (p *State) Holds(write bool) bool {
 	return mode == All || mode == Writes && write
 }
 
-// Set begins or extends a pause. As in Redis, the mode never becomes weaker and the deadline never earlier.
-func (p *State) Set(mode Mode, until time.Time, by load.Client) {
+// HoldsRouted reports whether the pause also applies to calls that other shards have routed here. It does not if those
+// shards are paused too: they hold their own clients, and wait for the calls that they have already passed on.
+func (p *State) HoldsRouted() bool { return p.oneShard.Load() }
+
+// Set begins or extends a pause, which covers all shards unless oneShard is set. As in Redis, the mode never becomes
+// weaker and the deadline never earlier.
+func (p *State) Set(mode Mode, until time.Time, by load.Client, oneShard bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !time.Now().Before(p.until) {
@@ -51,6 +57,7 @@ func (p *State) Set(mode Mode, until time.Time, by load.Client) {
 	if p.Mode() == None || until.After(p.until) {
 		p.until = until
 		p.by = by
+		p.oneShard.Store(oneShard)
 	}
 	p.mode.Store(int32(max(mode, p.Mode())))
 	p.signal()

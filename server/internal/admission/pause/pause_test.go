@@ -14,8 +14,8 @@ func TestPauseNeverWeakens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p State
 		start := time.Now()
-		p.Set(All, start.Add(time.Hour), load.Client{})
-		p.Set(Writes, start.Add(time.Minute), load.Client{})
+		p.Set(All, start.Add(time.Hour), load.Client{}, false)
+		p.Set(Writes, start.Add(time.Minute), load.Client{}, false)
 		if !p.Holds(false) {
 			t.Error("a pause of writes has replaced a pause of all calls")
 		}
@@ -30,7 +30,7 @@ func TestPauseOfWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p State
 		leave, _ := p.Enter(t.Context(), true)
-		p.Set(Writes, time.Now().Add(time.Hour), load.Client{})
+		p.Set(Writes, time.Now().Add(time.Hour), load.Client{}, false)
 		p.Enter(t.Context(), false) // a read passes
 		var drained, entered atomic.Bool
 		go func() {
@@ -63,7 +63,7 @@ func TestEnterAfterCancellation(t *testing.T) {
 		var p State
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		p.Set(Writes, time.Now().Add(time.Minute), load.Client{})
+		p.Set(Writes, time.Now().Add(time.Minute), load.Client{}, false)
 		if _, ok := p.Enter(ctx, true); ok {
 			t.Error("a write has entered during the pause")
 		}
@@ -77,7 +77,7 @@ func TestEnterAfterCancellation(t *testing.T) {
 // A client may notice a pause just before it ends, and begin to wait just after. It must not wait then.
 func TestPauseEndsForLatecomers(t *testing.T) {
 	var p State
-	p.Set(All, time.Now().Add(time.Hour), load.Client{})
+	p.Set(All, time.Now().Add(time.Hour), load.Client{}, false)
 	p.End()
 	if left, _ := p.remaining(); left > 0 {
 		t.Errorf("%v remain of a pause that has ended", left)

@@ -52,8 +52,8 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("CLIENT LIST", f.list, commands.Slow|commands.AboutAllNodes)
 	r.Add("CLIENT KILL", f.kill, commands.Slow|commands.AboutAllNodes)
 	r.Add("CLIENT UNBLOCK", f.unblock, commands.Slow|commands.AboutAllNodes)
-	r.Add("CLIENT PAUSE", f.beginPause, commands.Plain)
-	r.Add("CLIENT UNPAUSE", f.endPause, commands.Plain)
+	r.Add("CLIENT PAUSE", f.beginPause, commands.Slow|commands.AboutAllNodes)
+	r.Add("CLIENT UNPAUSE", f.endPause, commands.Slow|commands.AboutAllNodes)
 }
 
 func clientID(c Client, _ [][]byte) resp.Reply { return resp.NewInt(c.ID()) }

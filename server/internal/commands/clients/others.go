@@ -44,6 +44,9 @@ var (
 	errUnblock   = resp.NewError("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
 	errPauseMode = resp.NewError("ERR CLIENT PAUSE mode must be WRITE or ALL")
 	errAmbiguous = resp.NewError("ERR Clients of several shards have this ID; use CLIENT KILL ADDR")
+
+	errUnconfirmed = resp.NewFailure(resp.CauseUncertain,
+		"UNCERTAIN A node is down or has not answered in time; all others have executed this command")
 )
 
 // unblock implements CLIENT UNBLOCK, which ends the wait of another client for keys or for replicas.
@@ -71,8 +74,8 @@ func (f *Family) unblock(c Client, args [][]byte) resp.Reply {
 	return resp.NewInt(unblocked)
 }
 
-// beginPause implements CLIENT PAUSE. It waits for calls already in progress, since single-threaded Redis has none when
-// it replies.
+// beginPause implements CLIENT PAUSE, for the clients of all nodes. It waits for calls already in progress, since
+// single-threaded Redis has none when it replies.
 func (f *Family) beginPause(c Client, args [][]byte) resp.Reply {
 	mode := pause.All
 	switch {
@@ -89,18 +92,27 @@ func (f *Family) beginPause(c Client, args [][]byte) resp.Reply {
 	}
 	defer c.BeginWait()() // a client that begins another pause must not wait for this call
 	by, _ := load.ClientOf(c.Identify())
-	f.Pause.Set(mode, time.Now().Add(duration), by)
+	f.Pause.Set(mode, time.Now().Add(duration), by, commands.SeesOneShard(c))
 	begun := f.Now()
+	reply := f.repeatElsewhere(c, args)
 	for _, other := range f.Clients.All() {
 		f.Pause.Drain(func() bool { return other.IsExecutingSince(begun) })
 	}
 	f.Pause.Drain(f.Pause.Writing)
 	f.Pause.Drain(f.Queues.Attempting)
-	return resp.OK
+	return reply
 }
 
-func (f *Family) endPause(Client, [][]byte) resp.Reply {
+func (f *Family) endPause(c Client, args [][]byte) resp.Reply {
 	f.Pause.End()
+	return f.repeatElsewhere(c, args)
+}
+
+// repeatElsewhere executes a call on all other nodes, and answers OK if they all have.
+func (f *Family) repeatElsewhere(c Client, args [][]byte) resp.Reply {
+	if !f.Peers.Confirm(c, args) {
+		return errUnconfirmed
+	}
 	return resp.OK
 }
 

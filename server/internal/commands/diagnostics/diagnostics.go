@@ -77,7 +77,7 @@ func (f *Family) monitor(c Client, _ [][]byte) resp.Reply {
 	}
 	c.Subscriptions().BeginChange()
 	ctx, endFeeds := context.WithCancel(c.Context())
-	oneShard := c.SpeaksCluster() || c.Relayed().IsCall() && !c.Relayed().Plain
+	oneShard := commands.SeesOneShard(c)
 	remove := f.Recorder.AddMonitor(&c.Conn().Out, oneShard)
 	c.Subscriptions().StartMonitoring(func() {
 		endFeeds()
