@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/node"
 	"redoubt/internal/node/goargs"
+	"redoubt/internal/redis/absentkeys"
 	"redoubt/internal/redis/glob"
 	"redoubt/internal/redis/resp"
 )
@@ -128,11 +130,12 @@ func (d *DB) Pipeline(ctx context.Context, cmds ...Cmd) []Reply {
 
 // Atomic is Node.Atomic in this database.
 func (d *DB) Atomic(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
-	return d.atomic(ctx, nil, cmds)
+	return d.atomic(ctx, &Watched{}, cmds)
 }
 
-func (d *DB) atomic(ctx context.Context, watched []fsm.Watched, cmds []Cmd) ([]Reply, error) {
-	r := request{db: d, req: fsm.Request{Atomic: true, Watched: watched}}
+func (d *DB) atomic(ctx context.Context, watched *Watched, cmds []Cmd) ([]Reply, error) {
+	r := request{db: d, req: fsm.Request{Atomic: true, Watched: watched.seen}}
+	r.req.Internal.Absent = watched.absent
 	for _, cmd := range cmds {
 		spec, args, err := d.resolve(ctx, cmd)
 		switch {
@@ -146,7 +149,7 @@ func (d *DB) atomic(ctx context.Context, watched []fsm.Watched, cmds []Cmd) ([]R
 			return nil, errAtomicSize
 		}
 	}
-	if len(r.req.Calls)+len(watched) == 0 {
+	if len(r.req.Calls)+len(watched.seen) == 0 {
 		return nil, nil
 	}
 	if err := d.execute(ctx, &r.req); err != nil {
@@ -163,8 +166,9 @@ func (d *DB) atomic(ctx context.Context, watched []fsm.Watched, cmds []Cmd) ([]R
 
 // Watched holds the versions that keys had at the time of Watch.
 type Watched struct {
-	db   *DB
-	seen []fsm.Watched
+	db     *DB
+	seen   []fsm.Watched
+	absent []*absentkeys.Watch
 }
 
 // Watch is Node.Watch in this database.
@@ -178,16 +182,23 @@ func (d *DB) Watch(ctx context.Context, keys ...string) (*Watched, error) {
 	}
 	call := command.WatchCall(d.db, names)
 	req := &fsm.Request{Calls: []fsm.Call{call}, NoTouch: true}
+	absent := absentkeys.NewWatch(d.db, names)
+	req.Internal.Absent = []*absentkeys.Watch{absent}
 	if err := d.execute(ctx, req); err != nil {
+		absent.Close()
 		return nil, err
 	}
-	return &Watched{d, command.WatchedKeys(&call, &req.Replies[0])}, nil
+	w := &Watched{db: d, seen: command.WatchedKeys(&call, &req.Replies[0])}
+	w.absent = command.KeepMissing(nil, absent, w.seen)
+	runtime.AddCleanup(w, (*absentkeys.Watch).Close, absent)
+	return w, nil
 }
 
 // Atomic is like Node.Atomic, but executes nothing and returns ErrChanged if a watched key has been written since
 // Watch. It may be called repeatedly, but its own writes to the watched keys also count as changes.
 func (w *Watched) Atomic(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
-	return w.db.atomic(ctx, w.seen, cmds)
+	defer runtime.KeepAlive(w) // its cleanup ends the watch
+	return w.db.atomic(ctx, w, cmds)
 }
 
 func (d *DB) valid() error {

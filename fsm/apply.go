@@ -11,6 +11,7 @@ import (
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/payload"
 	"redoubt/fsm/internal/store"
+	"redoubt/internal/redis/absentkeys"
 	"redoubt/internal/system/failpoint"
 	"redoubt/internal/system/fault"
 )
@@ -131,7 +132,7 @@ func newApplier(env *environment, s *store.Store, o *Options, p *prefetcher, aft
 		rows:    s.NewWriterReader(),
 		changes: changeset.New(),
 		ks:      &a.state.Keyspace,
-		events:  eventLog{observer: o.Observer},
+		events:  eventLog{observer: o.Observer, absent: new(absentkeys.Table)},
 
 		prefetcher: p,
 		workspace:  new(workspace),
@@ -163,6 +164,7 @@ func (a *applier) publish(before *Ownership, show func(ks *keyspace.State)) erro
 		tx.events.complete(tx.changes, tx.ks, &tx.env.users)
 		tx.env.expiry.Publish(&tx.cursors, tx.changes, &tx.store.State().Keyspace, tx.ks)
 		tx.events.effects.Left, tx.events.effects.Internal.Departure = slotsLeft(before, tx.Ownership())
+		tx.events.reportCreated(tx.changes, tx.ks)
 		show(tx.ks)
 	})
 	if err != nil {
@@ -178,8 +180,11 @@ func (a *applier) publish(before *Ownership, show func(ks *keyspace.State)) erro
 	return nil
 }
 
-// discard drops the changes that are not published.
-func (a *applier) discard() { a.tx.changes.Reset() }
+// discard drops the changes that are not published, when the machine is closed.
+func (a *applier) discard() {
+	a.tx.changes.Reset()
+	a.tx.events.absent.Close()
+}
 
 func (a *applier) lastWork() Work {
 	work := a.tx.entry.work

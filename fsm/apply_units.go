@@ -45,6 +45,12 @@ func (a *applier) runRequest(req *Request, together bool) error {
 	if req.Stale || tx.failed() {
 		return nil
 	}
+	req.Internal.Absence.Traps = tx.trapUnlessAbsent(req.Watched, req.Internal.Absence)
+	if req.Internal.Absence.Traps != 0 {
+		req.Internal.Doubts++
+		req.Postponed = true
+		return nil
+	}
 	req.Replies = slices.Grow(req.Replies, len(req.Calls))
 	r := requestRun{applier: a, req: req, lastWrite: lastWrite(req.Calls)}
 	if together {
@@ -165,11 +171,16 @@ func (a *applier) runPayload(data []byte) error {
 		allowance: d.Allowance(),
 		awaited:   d.Awaited(),
 	}
+	var watched []Watched
 	for d.HasWatched() {
 		w, err := d.NextWatched()
 		if err != nil || tx.hasChanged(w) || tx.failed() {
 			return err
 		}
+		watched = append(watched, w)
+	}
+	if tx.trapUnlessAbsent(watched, d.Absence()) != 0 {
+		return nil
 	}
 	r := payloadRun{applier: a}
 	if payload.IsUnit(data, tx.Version()) {

@@ -78,6 +78,7 @@
 //	executor.go      running one call: limits, panics and rollback
 //	unit.go          unit and entry limits, based on the cost model in cost.go
 //	lookup.go        point lookups; scan.go iterates, and visible.go decides which rows clients see
+//	absence.go       noticing watched keys that come and go
 //	write.go         changing rows; savepoint.go undoes changes
 //	type_store.go    the interface to internal/datatype; workspace.go reuses memory across calls
 //	clock.go         log time and script timestamps

@@ -17,6 +17,7 @@ import (
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
+	"redoubt/internal/redis/absentkeys"
 	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
@@ -135,7 +136,10 @@ func (tx *Txn) TrackReads(keys iter.Seq[[]byte]) {
 }
 
 // noteReplaced records that a database was flushed or swapped.
-func (tx *Txn) noteReplaced(db int) { tx.events.replaced(db, tx.request.client) }
+func (tx *Txn) noteReplaced(db int) {
+	tx.events.replaced(db, tx.request.client)
+	tx.noteAllRemoved()
+}
 
 // The classes of notify-keyspace-events, with Redis's letters. The numbers are part of the stored format.
 const (
@@ -193,7 +197,8 @@ func (tx *Txn) NotifyKeyMiss(key []byte) {
 
 // eventLog collects the effects of a transaction until they are published.
 type eventLog struct {
-	observer      Observer // may be nil
+	observer      Observer          // may be nil
+	absent        *absentkeys.Table // nil except in the applier
 	wantsMessages bool
 	effects       Effects
 	bytes         int64 // at least the memory of the messages in effects

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/absentkeys"
 	"redoubt/internal/redis/resp"
 )
 
@@ -163,6 +164,9 @@ func (x executor) endUnit(reply *resp.Reply) {
 func (x executor) runReads(req *Request) error {
 	tx := x.tx
 	req.Stale = len(req.Watched) > 0 && x.compareInRead(req.Watched)
+	if len(req.Watched) > 0 && !req.Stale {
+		req.Stale, _ = absentkeys.Check(req.Internal.Absent)
+	}
 	tx.ahead.calls = req.Calls
 	for i, preloaded := 0, 0; i < len(req.Calls) && !req.Stale && !tx.Aborted(); i++ {
 		if i == preloaded && !tx.rows.Detached() { // without the lock, the writer may change cached rows

@@ -62,6 +62,8 @@ func (tx *Txn) Ownership() *Ownership { return tx.ks.Ownership() }
 func (tx *Txn) SetOwnership(o *Ownership) {
 	if tx.mayChange() {
 		tx.ks.SetOwnership(o)
+		tx.noteAllRemoved() // a key may come and go while its slot is away
+		tx.ks.Traps = nil
 	}
 }
 

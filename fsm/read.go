@@ -58,6 +58,9 @@ func (m *Machine) TryRead(req *Request, now int64) (done bool, err error) {
 
 // read runs the calls once. again means that they must run again because they have avoided waiting for the engine.
 func (m *Machine) read(req *Request, now int64, options store.ReadOptions) (agree, again bool, err error) {
+	for _, w := range req.Internal.Absent {
+		m.applier.tx.events.absent.Add(w)
+	}
 	var blocked int64
 	req.run(func() {
 		err = m.readers.with(options, func(tx *Txn) error {

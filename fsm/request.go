@@ -7,6 +7,7 @@ import (
 	"redoubt/fsm/internal/payload"
 	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/phase"
+	"redoubt/internal/redis/absentkeys"
 	"redoubt/internal/redis/resp"
 )
 
@@ -68,6 +69,12 @@ type Request struct {
 		// A unit that tries is rolled back, Yielded is set, and the rest is left to the server: see LeaveRest.
 		Awaited []byte
 		Yielded bool
+		// Absent watches the Watched keys that were missing. A read also begins a watch that is new.
+		Absent []*absentkeys.Watch
+		// Absence is the result of checking Absent, and goes into the log. If it is in doubt there, the request is
+		// postponed and Doubts is incremented: see absence.go.
+		Absence payload.Absence
+		Doubts  int
 		// Replied is the memory of earlier replies that share the quota of Room.
 		Replied int64
 		// Cold is set when a call has had to wait for the disk.
@@ -245,6 +252,7 @@ func (r *Request) content() *payload.Content {
 		Census:    r.Census,
 		Allowance: r.Internal.Allowance,
 		Awaited:   r.Internal.Awaited,
+		Absence:   r.Internal.Absence,
 	}
 }
 

@@ -42,7 +42,10 @@ func (tx *Txn) Succeed() {
 func (tx *Txn) VersionOf(row *Row) uint64 { return tx.ks.DBs[tx.db].VersionOf(row) }
 
 // noteArrival bumps every key's version in db after its entire contents have arrived from another database.
-func (tx *Txn) noteArrival(db int) { tx.ks.BumpVersions(tx.changeDB(db), tx.entry.index, tx.clock.now) }
+func (tx *Txn) noteArrival(db int) {
+	tx.ks.BumpVersions(tx.changeDB(db), tx.entry.index, tx.clock.now)
+	tx.noteSwapped(db)
+}
 
 // HighestVersion returns an upper bound on all key versions.
 func (tx *Txn) HighestVersion() uint64 { return tx.ks.Version }

@@ -23,7 +23,6 @@ import (
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/commands/scripts"
 	"redoubt/server/internal/execute"
-	"redoubt/server/internal/keywatch/absentkeys"
 	"redoubt/server/internal/keywatch/blocking"
 	"redoubt/server/internal/keywatch/tracking"
 	"redoubt/server/internal/memory/budget"
@@ -44,16 +43,15 @@ import (
 func New(cfg Config, table *command.Table, engine Engine) *Server {
 	cfg = cfg.withDefaults()
 	s := &Server{
-		cfg:        cfg,
-		engine:     engine,
-		requests:   execute.NewEngine(engine),
-		log:        cfg.Logger.Named("server"),
-		clock:      clock{started: time.Now()},
-		table:      table,
-		entries:    commands.NewTable(table),
-		modes:      &emulation.Modes{},
-		pause:      &pause.State{},
-		absentKeys: &absentkeys.Table{},
+		cfg:      cfg,
+		engine:   engine,
+		requests: execute.NewEngine(engine),
+		log:      cfg.Logger.Named("server"),
+		clock:    clock{started: time.Now()},
+		table:    table,
+		entries:  commands.NewTable(table),
+		modes:    &emulation.Modes{},
+		pause:    &pause.State{},
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.settings = newSettings(&cfg, s.log)
@@ -300,15 +298,14 @@ func (s *Server) assembleCallbacks() {
 	scripts.Connect(s.table, s.clock.now, s.log)
 	s.table.Scripts().Census.SetSource(s.broker.SubscriberCounts(s.ctx, s.engine))
 	s.engine.Observe(&effects{
-		settings:   s.engine.Settings,
-		replicas:   s.replicas,
-		queues:     s.queues,
-		tracking:   s.tracking,
-		absentKeys: s.absentKeys,
-		broker:     s.broker,
-		users:      s.users,
-		clients:    s.clients,
-		log:        s.log,
+		settings: s.engine.Settings,
+		replicas: s.replicas,
+		queues:   s.queues,
+		tracking: s.tracking,
+		broker:   s.broker,
+		users:    s.users,
+		clients:  s.clients,
+		log:      s.log,
 	})
 	s.engine.Listen(&broadcasts{
 		queues:  s.queues,
@@ -350,7 +347,7 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 		Proxied: c.Class == clientstate.Proxied,
 	})
 	c.backend = c.Backends.Choose()
-	c.Multi.Init(&s.resources.Limits, conn.Share(), c.Backends, s.absentKeys, s.contention)
+	c.Multi.Init(&s.resources.Limits, conn.Share(), c.Backends, s.contention)
 	if c.Class == clientstate.Proxied {
 		c.proxy = proxied.New(s.proxying, &c.State, &c.exec)
 	}

@@ -6,7 +6,6 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/server/internal/admission/access"
-	"redoubt/server/internal/keywatch/absentkeys"
 	"redoubt/server/internal/keywatch/blocking"
 	"redoubt/server/internal/keywatch/contention"
 	"redoubt/server/internal/keywatch/tracking"
@@ -17,21 +16,20 @@ import (
 
 // effects is the node's fsm.Observer. It fans out the effects of applied entries to the interested components.
 type effects struct {
-	queues     *blocking.Queues
-	tracking   *tracking.Table
-	absentKeys *absentkeys.Table
-	broker     *broker.Broker
-	users      *access.Users
-	replicas   *replicas.Feed
-	clients    *registry
-	settings   func() fsm.Settings
-	log        *zap.Logger
+	queues   *blocking.Queues
+	tracking *tracking.Table
+	broker   *broker.Broker
+	users    *access.Users
+	replicas *replicas.Feed
+	clients  *registry
+	settings func() fsm.Settings
+	log      *zap.Logger
 }
 
 // Wants is part of fsm.Observer.
 func (e *effects) Wants() fsm.Wants {
 	return fsm.Wants{
-		Keys:     e.queues.Count() > 0 || e.tracking.Clients() > 0 || e.absentKeys.Count() > 0,
+		Keys:     e.queues.Count() > 0 || e.tracking.Clients() > 0,
 		Messages: e.broker.Local.Any() || e.broker.Feeds.Load(),
 	}
 }
@@ -58,14 +56,12 @@ func (e *effects) Applied(done *fsm.Effects) {
 	}
 	e.queues.Applied(done)
 	e.tracking.Applied(done)
-	e.absentKeys.Applied(done)
 }
 
 // Skipped is part of fsm.Observer.
 func (e *effects) Skipped() {
 	e.queues.Skipped()
 	e.tracking.Skipped()
-	e.absentKeys.Skipped()
 	e.clients.disconnectSubscribers(0, e.log)
 	go e.users.Refresh() // the state is being replaced during this call, so it cannot be read yet
 }

@@ -90,10 +90,6 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 	if err := s.settleWatched(); err != nil {
 		return s.failures.Reply(err)
 	}
-	if t.WatchedAppeared() {
-		s.noteRace(true)
-		return resp.NilArray
-	}
 	t.Executing = true
 	s.chooseEngineCalls()
 	return s.transact()
@@ -200,11 +196,12 @@ func (s *session) handleQueued(q *execute.Queued) resp.Reply {
 }
 
 // settleWatched waits for effects of acknowledged writes that EXEC's version check would otherwise miss: a blocked
-// BLMOVE that a push has made ready, and a key created and deleted in entries that this node has not applied yet.
+// BLMOVE that a push has made ready and, until the log checks for it, a key created and deleted in entries that this
+// node has not applied yet.
 func (s *session) settleWatched() error {
 	t := &s.Multi
 	s.queues.YieldToMoves(s.Life.Ctx, s.AuthorID(), t.Watched, s.Out.Flush)
-	if t.Absent.IsEmpty() || s.ReadsLocally() {
+	if len(t.Absent) == 0 || s.ReadsLocally() || s.engine.Version() >= gate.WatchedAbsence {
 		return nil
 	}
 	return s.requests.Barrier(false)
@@ -218,8 +215,9 @@ func (s *session) watchKeys(args [][]byte) resp.Reply {
 	begun := time.Now()
 	s.Multi.AwaitTurn(s.Life.Ctx, s.AuthorID(), db, args[1:], s.Out.Flush)
 	s.exec.Waits.AddSince(phase.LockedKey, begun)
-	return s.Multi.Watch(db, args[1:], func(call fsm.Call) resp.Reply {
-		return s.replyTo(&fsm.Request{Calls: []fsm.Call{call}, Local: s.ReadsLocally(), NoTouch: true})
+	return s.Multi.Watch(db, args[1:], func(req *fsm.Request) resp.Reply {
+		req.Local = s.ReadsLocally()
+		return s.replyTo(req)
 	})
 }
 

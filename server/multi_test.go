@@ -129,38 +129,6 @@ func TestWatch(t *testing.T) {
 	a.want("-CLUSTERDOWN The cluster has no leader; nothing was executed\r\n")
 }
 
-// A watched key that was missing, was created and is missing again has changed.
-func TestWatchMissing(t *testing.T) {
-	s := startServer(t, Config{})
-	a, b := s.dial(t), s.dial(t)
-	a.send(request("SET", "old", "1") + request("WATCH", "k", "k", "old"))
-	a.want("+OK\r\n+OK\r\n")
-	if n := s.absentKeys.Count(); n != 1 {
-		t.Errorf("%d keys are missing", n)
-	}
-	a.send(request("UNWATCH") + request("WATCH", "k"))
-	a.want("+OK\r\n+OK\r\n")
-	b.send(request("SET", "k", "2"))
-	b.want("+OK\r\n")
-	b.send(request("FLUSHALL"))
-	b.want("+OK\r\n")
-	a.send(request("MULTI") + request("PING") + request("EXEC"))
-	a.want("+OK\r\n" + queuedLine + "*-1\r\n")
-	a.send(request("WATCH", "k") + request("MULTI") + request("SET", "k", "1") + request("EXEC") + request("FLUSHALL"))
-	a.want("+OK\r\n+OK\r\n" + queuedLine + "*1\r\n+OK\r\n+OK\r\n")
-	a.send(request("WATCH", "k"))
-	a.want("+OK\r\n")
-	s.absentKeys.Skipped()
-	a.send(request("MULTI") + request("PING") + request("EXEC"))
-	a.want("+OK\r\n" + queuedLine + "*-1\r\n")
-	s.engine.err = nodeinfo.ErrNoLeader
-	a.send(request("WATCH", "k"))
-	a.want("-CLUSTERDOWN The cluster has no leader; nothing was executed\r\n")
-	if n := s.absentKeys.Count(); n != 0 {
-		t.Errorf("%d keys are still watched", n)
-	}
-}
-
 // Commands that the server executes without the engine reply at their place in EXEC. SUBSCRIBE sends a
 // confirmation for each channel, although the array header counts one element for each command.
 func TestTransactionOfHandlers(t *testing.T) {

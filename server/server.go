@@ -22,7 +22,6 @@ import (
 	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
-	"redoubt/server/internal/keywatch/absentkeys"
 	"redoubt/server/internal/keywatch/blocking"
 	"redoubt/server/internal/keywatch/contention"
 	"redoubt/server/internal/keywatch/tracking"
@@ -86,7 +85,6 @@ type Server struct {
 	queues     *blocking.Queues
 	broker     *broker.Broker
 	tracking   *tracking.Table
-	absentKeys *absentkeys.Table
 	contention *contention.Table
 	cursors    *cursors.Table
 	topology   *topology.Tracker

@@ -5,31 +5,19 @@ import (
 	"time"
 
 	"redoubt/fsm"
-	"redoubt/internal/redis/resp"
 )
 
-// A key that has come and gone counts if that was after WATCH, however late this node applies it.
-func TestWatchOfAbsentKeyAtLaggingNode(t *testing.T) {
-	s := startServer(t, Config{})
-	unapplied := make(chan fsm.Changed, 1)
-	s.engine.mu.Lock()
-	s.engine.answer = func([][]byte) resp.Reply {
-		select {
-		case change := <-unapplied:
-			s.engine.observer.Applied(&fsm.Effects{Changed: []fsm.Changed{change}})
-		default:
-		}
-		return resp.Reply{}
-	}
-	s.engine.mu.Unlock()
-	c, created := s.dial(t), fsm.Changed{Key: []byte("a"), Kind: fsm.String}
-
-	unapplied <- created
+// A key that has come and gone counts if that was after WATCH.
+func TestWatchOfAbsentKey(t *testing.T) {
+	s := startBlockServer(t)
+	c, other := s.dial(t), s.dial(t)
+	comeAndGo := func() { other.play(t, []step{{"SET a 1", "OK"}, {"FLUSHALL", "OK"}}) }
+	comeAndGo()
 	c.play(t, []step{{"WATCH a", "OK"}, {"MULTI", "OK"}, {"EXEC", "*0"}})
 
-	c.call("WATCH", "a")
-	unapplied <- created
-	c.play(t, []step{{"MULTI", "OK"}, {"EXEC", "*-1"}})
+	c.play(t, []step{{"WATCH a a", "OK"}, {"WATCH b", "OK"}})
+	comeAndGo()
+	c.play(t, []step{{"WATCH a", "OK"}, {"MULTI", "OK"}, {"EXEC", "*-1"}, {"MULTI", "OK"}, {"EXEC", "*0"}})
 }
 
 func TestWatchOfKeyThatOneEntryCreatesAndDeletes(t *testing.T) {

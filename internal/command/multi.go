@@ -2,6 +2,7 @@ package command
 
 import (
 	"redoubt/fsm"
+	"redoubt/internal/redis/absentkeys"
 	"redoubt/internal/redis/resp"
 )
 
@@ -49,9 +50,7 @@ var transactionCommands = []Spec{
 		Since:      "2.2.0",
 		Complexity: "O(N), N keys",
 		Summary:    "Has the next EXEC do nothing if one of the keys has changed by then.",
-		Differs: "May miss two kinds of change: a missing key that is created and then deleted during EXEC or by a " +
-			"flush, and a database that SWAPDB swaps twice. Modifying a consumer group counts as modifying its " +
-			"stream.",
+		Differs:    "Modifying a consumer group counts as modifying its stream.",
 	},
 	{
 		Name:       "UNWATCH",
@@ -91,6 +90,21 @@ func WatchedKeys(call *fsm.Call, reply *resp.Reply) []fsm.Watched {
 		})
 	}
 	return watched
+}
+
+// KeepMissing reduces the watch of a WatchCall to the keys that it found missing, and appends it to watches unless there
+// are none.
+func KeepMissing(watches []*absentkeys.Watch, w *absentkeys.Watch, found []fsm.Watched) []*absentkeys.Watch {
+	missing := map[string]bool{}
+	for _, key := range found {
+		if key.Version == 0 {
+			missing[string(key.Key)] = true
+		}
+	}
+	if w.Remove(func(k absentkeys.Key) bool { return !missing[k.Name] }) == 0 {
+		return watches
+	}
+	return append(watches, w)
 }
 
 func cmdWatched(tx *fsm.Txn, args [][]byte) resp.Reply {

@@ -8,6 +8,7 @@
 //	prefixCensus and a string, optional
 //	prefixAllowance and an integer, optional
 //	prefixAwaited and a string, optional
+//	prefixAbsence and two integers, optional
 //	the format, 1 byte
 //	in formatChecked: the user table version plus one (0 if unchecked), and the caller
 //	in formatChecked and formatWatched: the watched key count, then each key's database, space, version and name
@@ -49,6 +50,8 @@ const (
 	prefixAllowance = 8
 	// prefixAwaited precedes the keys from which scripts must not take elements. It needs cluster version 6.
 	prefixAwaited = 9
+	// prefixAbsence precedes an Absence. It needs cluster version 7.
+	prefixAbsence = 10
 )
 
 // errPayload is wrapped by all errors of the decoder.
@@ -69,6 +72,9 @@ func appendRequest(dst []byte, req *Content, long *[]longArg) []byte {
 	}
 	if len(req.Awaited) > 0 {
 		dst = AppendText(append(dst, prefixAwaited), req.Awaited)
+	}
+	if a := req.Absence; a.Unseen != 0 {
+		dst = binary.AppendUvarint(binary.AppendUvarint(append(dst, prefixAbsence), a.Unseen), a.Traps)
 	}
 	switch {
 	case req.Users != 0 || req.Caller != "":
@@ -212,6 +218,7 @@ type Decoder struct {
 	census     []byte
 	allowance  uint64
 	awaited    []byte
+	absence    Absence
 	clustered  bool
 	slot       uint16
 	hasSlot    bool
@@ -237,6 +244,9 @@ func (d *Decoder) Reset(payload []byte) error {
 	if err == nil {
 		payload, err = d.takeText(payload, prefixAwaited, &d.awaited)
 	}
+	if err == nil {
+		payload, err = d.takeAbsence(payload)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -244,7 +254,7 @@ func (d *Decoder) Reset(payload []byte) error {
 		return fmt.Errorf("%w: no format", errPayload)
 	case payload[0] > formatChecked:
 		return fmt.Errorf("payload of format %d: it was %w, this one reads up to %d",
-			payload[0], fault.ErrNewerData, prefixAwaited)
+			payload[0], fault.ErrNewerData, prefixAbsence)
 	}
 	d.rest = payload[1:]
 	d.watched = 0
@@ -281,6 +291,19 @@ func (d *Decoder) takeAllowance(payload []byte) (rest []byte, err error) {
 	}
 	d.rest = payload[1:]
 	d.allowance, err = d.Number(math.MaxInt64)
+	return d.rest, err
+}
+
+// takeAbsence reads the Absence if the payload begins with one, and returns the rest.
+func (d *Decoder) takeAbsence(payload []byte) (rest []byte, err error) {
+	d.absence = Absence{}
+	if len(payload) == 0 || payload[0] != prefixAbsence {
+		return payload, nil
+	}
+	d.rest = payload[1:]
+	if d.absence.Unseen, err = d.Number(math.MaxUint64); err == nil {
+		d.absence.Traps, err = d.Number(math.MaxUint64)
+	}
 	return d.rest, err
 }
 
@@ -470,6 +493,13 @@ type Watched struct {
 	Version uint64 // see Txn.VersionOf; 0: the key was missing or had expired
 }
 
+// Absence is what a node knows about the watched keys that were missing. The zero value only requires that they are
+// missing again.
+type Absence struct {
+	Unseen uint64 // none of them has been created with a lower version than this
+	Traps  uint64 // the ID of the traps that the previous attempt has set on them, or 0
+}
+
 // Fields reads varints, the first of which is a database number, followed by length-prefixed strings.
 func (d *Decoder) Fields(numbers []uint64, texts ...*[]byte) (err error) {
 	limit := uint64(keyspace.Databases - 1)
@@ -505,6 +535,7 @@ type Content struct {
 	Census    []byte
 	Allowance int64
 	Awaited   []byte
+	Absence   Absence
 }
 
 // Append appends the payload of a request. If together is set, the calls are executed as a whole or not at all.
@@ -536,6 +567,9 @@ func (d *Decoder) Allowance() int64 { return int64(d.allowance) }
 
 // Awaited returns Content.Awaited.
 func (d *Decoder) Awaited() []byte { return d.awaited }
+
+// Absence returns Content.Absence.
+func (d *Decoder) Absence() Absence { return d.absence }
 
 // Slot returns Content.Slot and Content.HasSlot.
 func (d *Decoder) Slot() (slot uint16, ok bool) { return d.slot, d.hasSlot }

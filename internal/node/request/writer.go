@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/absentkeys"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/memory"
 	"redoubt/raftnode"
@@ -20,6 +21,9 @@ const (
 	largeWriteBytes = 1 << 20
 	// reusedPayloadMax limits the capacity of payload buffers that are reused.
 	reusedPayloadMax = 256 << 10
+	// doubtsMax is the number of attempts after which a watched key counts as changed if the log is still in doubt. Only
+	// incessant swaps of its database, or slot moves, cause more than one such attempt.
+	doubtsMax = 16
 )
 
 // Writer proposes writes to the log. It applies no admission control.
@@ -67,8 +71,22 @@ func (w *Writer) writeCall(call fsm.Call) (resp.Reply, error) {
 
 // propose attempts a whole request in a single log entry.
 func (w *Writer) propose(req *fsm.Request) outcome {
+	if len(req.Watched) > 0 && len(req.Internal.Absent) > 0 && !w.checkAbsence(req) {
+		return outcome{kind: stale}
+	}
 	p := w.encode(req)
 	return w.finish(p, req, w.Waits.Propose(p))
+}
+
+// checkAbsence reports whether the watched keys that were missing have stayed so on this node, and leaves the rest of
+// the check to the log.
+func (w *Writer) checkAbsence(req *fsm.Request) bool {
+	inLog := w.State.Version() >= gate.WatchedAbsence // first, so that no unseen version precedes the gate
+	created, unseen := absentkeys.Check(req.Internal.Absent)
+	if inLog {
+		req.Internal.Absence.Unseen = unseen
+	}
+	return !created && req.Internal.Doubts < doubtsMax
 }
 
 // encode returns the proposal for a request.

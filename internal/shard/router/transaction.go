@@ -83,6 +83,9 @@ type Transaction struct {
 	Here func() (moved bool)
 }
 
+// isWatchedHere reports whether the transaction has watched keys that another shard cannot compare.
+func (t *Transaction) isWatchedHere() bool { return t.Watched && t.Expected == nil }
+
 var errBound = resp.NewError("EXECABORT Transaction discarded because of: a transaction that logs in or " +
 	"changes users cannot have keys of another shard")
 
@@ -130,6 +133,8 @@ func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Repl
 		whole = here()
 	case at == 0:
 		whole = errUnserved
+	case t.isWatchedHere():
+		whole = resp.NilArray
 	default:
 		var p *proxy
 		p, whole = c.proxyAt(at)
@@ -145,7 +150,7 @@ func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Repl
 func (c *Client) execWatched(t *Transaction, here func() resp.Reply) (replies []resp.Reply, whole resp.Reply) {
 	c.renewUser()
 	switch w := c.watch; {
-	case w.shard == 0 || w.proxy != nil && !w.proxy.isReady():
+	case w.shard == 0 || w.proxy != nil && (!w.proxy.isReady() || t.isWatchedHere()):
 		return nil, resp.NilArray
 	case w.proxy == nil:
 		whole = here()

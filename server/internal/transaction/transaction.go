@@ -10,6 +10,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/absentkeys"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/access"
@@ -17,7 +18,6 @@ import (
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/commands/hello"
 	"redoubt/server/internal/execute"
-	"redoubt/server/internal/keywatch/absentkeys"
 	"redoubt/server/internal/keywatch/contention"
 	"redoubt/server/internal/socket/connection"
 )
@@ -32,10 +32,9 @@ var (
 // State holds a session's queued calls and watched keys. It belongs to the session's goroutine, except for the fields
 // marked as shared.
 type State struct {
-	limits     *connection.Limits
-	absentKeys *absentkeys.Table
-	share      *connection.Share
-	backends   *backend.Client
+	limits   *connection.Limits
+	share    *connection.Share
+	backends *backend.Client
 
 	Open         bool // MULTI was called: calls are queued
 	Failed       bool // a call was rejected: EXEC will execute none
@@ -49,7 +48,7 @@ type State struct {
 
 	Watched     []fsm.Watched
 	watchedKeys map[watchedKey]bool
-	Absent      absentkeys.Watch // the watched keys that did not exist
+	Absent      []*absentkeys.Watch // on the watched keys that did not exist
 	turn        contention.Client
 
 	// Login is the result of the logged password check for the AUTH or HELLO that EXEC is running.
@@ -96,13 +95,10 @@ const (
 const KeptQueue = 64
 
 // Init prepares the state of a new connection.
-func (t *State) Init(
-	limits *connection.Limits, share *connection.Share, b *backend.Client, keys *absentkeys.Table, c *contention.Table,
-) {
+func (t *State) Init(limits *connection.Limits, share *connection.Share, b *backend.Client, c *contention.Table) {
 	t.limits = limits
 	t.share = share
 	t.backends = b
-	t.absentKeys = keys
 	t.turn = c.NewClient()
 }
 
@@ -208,7 +204,7 @@ func (t *State) reserve(size int64) resp.Reply {
 }
 
 // Watch implements WATCH, using read to fetch the keys' versions. A key that is already watched keeps its version.
-func (t *State) Watch(db int, keys [][]byte, read func(call fsm.Call) resp.Reply) resp.Reply {
+func (t *State) Watch(db int, keys [][]byte, read func(req *fsm.Request) resp.Reply) resp.Reply {
 	size := int64(0)
 	var added [][]byte
 	for _, key := range keys {
@@ -239,46 +235,29 @@ func (t *State) Watch(db int, keys [][]byte, read func(call fsm.Call) resp.Reply
 }
 
 // readVersions notes the versions of keys.
-func (t *State) readVersions(db int, keys [][]byte, read func(call fsm.Call) resp.Reply) resp.Reply {
-	absent := t.absentKeys
-	absent.Add(&t.Absent, db, keys)
-	call := command.WatchCall(db, keys)
-	reply := read(call)
-	if t.restartAbsent(command.WatchedKeys(&call, &reply)) {
-		reply = read(call)
-	}
+func (t *State) readVersions(db int, keys [][]byte, read func(req *fsm.Request) resp.Reply) resp.Reply {
+	call, absent := command.WatchCall(db, keys), absentkeys.NewWatch(db, keys)
+	req := &fsm.Request{Calls: []fsm.Call{call}, NoTouch: true}
+	req.Internal.Absent = []*absentkeys.Watch{absent}
+	reply := read(req)
 	if reply.IsError() {
-		for _, key := range keys {
-			absent.Remove(&t.Absent, db, key)
-		}
+		absent.Close()
 		return reply
 	}
-	for _, w := range command.WatchedKeys(&call, &reply) {
-		if w.Version != 0 {
-			absent.Remove(&t.Absent, db, w.Key)
-		}
-		t.Watched = append(t.Watched, w)
-	}
+	found := command.WatchedKeys(&call, &reply)
+	t.Watched = append(t.Watched, found...)
+	t.Absent = command.KeepMissing(t.Absent, absent, found)
 	return resp.Reply{}
-}
-
-// restartAbsent reports whether an absent key was created and deleted during WATCH's read. On a lagging node, those
-// writes may predate the WATCH, and must not fail the transaction. The caller reads the keys again, now that the node
-// has caught up.
-func (t *State) restartAbsent(found []fsm.Watched) (again bool) {
-	for _, w := range found {
-		if w.Version == 0 && t.absentKeys.Restart(&t.Absent, w.DB, w.Key) {
-			again = true
-		}
-	}
-	return again
 }
 
 // Unwatch implements UNWATCH.
 func (t *State) Unwatch() {
 	t.Watched = nil
 	t.watchedKeys = nil
-	t.absentKeys.Clear(&t.Absent)
+	for _, w := range t.Absent {
+		w.Close()
+	}
+	t.Absent = nil
 	t.backends.Unwatch()
 	t.turn.Unwatch()
 	if len(t.Queue) == 0 {
@@ -309,10 +288,6 @@ func (t *State) writtenWatched(db int) iter.Seq[contention.Key] {
 		}
 	}
 }
-
-// WatchedAppeared reports whether a watched key that did not exist has been created since, even if it was deleted
-// again.
-func (t *State) WatchedAppeared() bool { return t.absentKeys.Made(&t.Absent) }
 
 // DenialContext returns the context that ACL LOG shows for the calls of the client.
 func (t *State) DenialContext() string {
@@ -400,5 +375,6 @@ func (t *State) Fill(req *fsm.Request, who *access.Identity, cache *execute.Cach
 	}
 	req.Atomic = true
 	req.Watched = t.Watched
+	req.Internal.Absent = t.Absent
 	return hasScripts
 }

@@ -265,8 +265,8 @@ func (c *Control) expectVersion(key, version []byte) resp.Reply {
 	if err != nil {
 		return syntax.ErrNotInteger
 	}
-	reply := c.client.Multi.Watch(c.client.SelectedDB(), [][]byte{key}, func(call fsm.Call) resp.Reply {
-		return c.client.Backends.ReadVersions(call, false)
+	reply := c.client.Multi.Watch(c.client.SelectedDB(), [][]byte{key}, func(req *fsm.Request) resp.Reply {
+		return c.client.Backends.ReadVersions(req.Calls[0], false) // only the present version counts
 	})
 	if reply.IsError() {
 		c.client.Multi.Failed = true

@@ -27,7 +27,7 @@ var plantedBugs = []struct {
 	},
 	{
 		mutant: mutant.New("watch-absent", "WATCH notices a key that has come and gone",
-			mutant.Replace("server/multi.go", "t.WatchedAppeared()", "OLD && !MUTANT")),
+			mutant.Replace("internal/redis/absentkeys/absentkeys.go", "w.noticed()", "OLD && !MUTANT")),
 		symptom: `WATCH missed`,
 	},
 	{
@@ -141,7 +141,7 @@ var plantedBugs = []struct {
 	},
 	{
 		mutant: mutant.New("snapshot-watch", "a snapshot may hide a key that has come and gone",
-			mutant.Replace("server/effects.go", "e.absentKeys.Skipped()", "if !MUTANT { OLD }")),
+			mutant.Replace("fsm/apply.go", "a.tx.events.absent.Close()", "if !MUTANT { OLD }")),
 		symptom: `WATCH missed`,
 	},
 	{
