@@ -166,6 +166,7 @@ func (tx *Txn) storeVersion(key []byte, row *Row, r *replacement) {
 	}
 	c.Describe(row, &r.before, &r.after)
 	tx.changes.SetRow(c, row, r.after.Sum)
+	tx.noteStored(c.Hash, r)
 	tx.boundBytes()
 }
 
