@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
@@ -282,7 +284,7 @@ func (r *Reader) ReadPart(space uint32, key []byte, row *datatype.Row, from int6
 	return part, closer
 }
 
-// read calls use with the engine's value of a key, if there is one, and leaves the engine key in scratch.
+// read calls use with the engine's value of a key, if there is one. If that is in parts, scratch has the engine key.
 //
 // It seeks with an iterator, because Pebble's Get ignores the bloom filters of the last level. That level has nearly
 // all keys, so Get would read a block for every missing key.
@@ -293,12 +295,16 @@ func (r *Reader) read(space uint32, hash uint64, key []byte, use func(stored []b
 	if r.isAttached() {
 		defer r.closeIterator()
 	}
-	r.scratch = layout.AppendEntryKey(r.scratch[:0], space, hash, key)
 	r.store.noteLookup()
 	var stored []byte
 	var found bool
 	var err error
-	r.search(func() { stored, found, err = r.seek() }, &found)
+	if len(key) <= scratchKeepMax {
+		r.scratch = layout.AppendEntryKey(r.scratch[:0], space, hash, key)
+		r.search(func() { stored, found, err = r.seek() }, &found)
+	} else {
+		r.search(func() { stored, found, err = r.seekLong(space, hash, key) }, &found)
+	}
 	if found && r.Validate(space, hash, key) {
 		err = use(stored)
 	}
@@ -318,6 +324,35 @@ func (r *Reader) seek() (stored []byte, found bool, err error) {
 	}
 	stored, err = r.iter.ValueAndErr()
 	return stored, err == nil, err
+}
+
+// seekLong is seek for a long name, which seek would copy twice even if it is missing, and keep in its iterator. It
+// searches for the position of the key instead.
+func (r *Reader) seekLong(space uint32, hash uint64, key []byte) (stored []byte, found bool, err error) {
+	if r.store.onLongRow != nil {
+		r.store.onLongRow(len(key))
+	}
+	position := layout.KeyPosition(key, hash)
+	it, err := r.Engine().NewIter(&pebble.IterOptions{
+		LowerBound: layout.AppendRowKey(nil, space, position, nil),
+		UpperBound: layout.AppendRowKey(nil, space, position+1, nil),
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	found = it.First()
+	for found && !bytes.Equal(it.Key()[layout.RowPrefix:], key) {
+		found = it.Next()
+	}
+	if found {
+		stored, _ = it.ValueAndErr() // Close returns the error
+		stored = bytes.Clone(stored)
+	}
+	if layout.IsInParts(stored) {
+		r.scratch = append(r.scratch[:0], it.Key()...)
+	}
+	err = it.Close()
+	return stored, found && err == nil, err
 }
 
 // openIterator makes sure that iter sees every row that has left the write buffers.
