@@ -98,15 +98,15 @@ func TestLargeReadsGiveUpWithoutMemory(t *testing.T) {
 		return resp.OK
 	}
 	m := openMachine(t, o)
-	for _, line := range []string{"GATHER 100", "GATHER 9", "GATHER 0 reply"} {
+	for _, line := range []string{"COUNT 100", "COUNT 9", "COUNT 0 reply"} {
 		if got, _ := read(t, m, 0, 0, line); !strings.HasPrefix(got, "-ERR this node has too little memory") {
 			t.Errorf("%s: got %q", line, got)
 		}
 	}
-	wantRead(t, m, 0, 0, "GATHER 8", "+OK ")
-	if got := show(apply(t, m, 1, Call{Args: [][]byte{[]byte("GATHER"), []byte("100")}})...); got != "+OK " {
+	wantRead(t, m, 0, 0, "COUNT 8", "+OK ")
+	if got := show(apply(t, m, 1, Call{Args: [][]byte{[]byte("SORTSTORE"), []byte("100")}})...); got != "+OK " {
 		t.Errorf("a write got %q", got)
 	}
 	exhausted = false
-	wantRead(t, m, 0, 0, "GATHER 100", "+OK ")
+	wantRead(t, m, 0, 0, "COUNT 100", "+OK ")
 }

@@ -172,7 +172,12 @@ func TestMigrationOfLongName(t *testing.T) {
 	key := append([]byte("{b}"), make([]byte, KeyBytesMax)...)
 	source.do(func(tx *Txn) { tx.Put(key, Row{Kind: String, Value: []byte("1")}) })
 	target.do(func(tx *Txn) { tx.SetVersion(gate.ShortKeys) })
-	source.copyTo(target, Round{Last: true})
+	pieces, _, _ := source.export(Round{Last: true})
+	for _, piece := range pieces {
+		if err := target.take(piece); err != nil {
+			t.Fatal(err)
+		}
+	}
 	target.serve(movedRange.Set(), Size{})
 	target.read(func(tx *Txn) {
 		if tx.Lookup(key) == nil {

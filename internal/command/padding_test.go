@@ -36,6 +36,6 @@ func TestZerosOfAnEntry(t *testing.T) {
 		"LATER SETRANGE a 0 y", ":2000001", // needs no padding
 		"LATER SETBIT a 8 1", ":0",
 		fmt.Sprint("SETVERSION ", gate.NamedLimits), "+OK",
-		"LATER SETRANGE b 2000000 x", strings.Replace(refused, ":", " (more than 1 GB):", 1),
+		"LATER SETRANGE b 2000 x", strings.Replace(refused, ":", " (more than 1 GB):", 1),
 	)
 }

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/redis/unit"
 )
 
 // repeatedCall returns a call of the words of head, followed by count times the arguments.
@@ -49,7 +50,8 @@ func TestOversizedWritesAreNotLogged(t *testing.T) {
 	n.must(marked)
 	err := n.Do(&fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{half, half}, Atomic: true})
 	refusal, _ := errors.AsType[nodeinfo.Refusal](err)
-	if !strings.Contains(texts(marked), tooLarge) || refusal.Reply.Text != tooLarge || n.logged["LPUSH"] != 0 {
+	aborted := strings.HasPrefix(texts(marked), unit.Begins.Refusal(refusal.Reply).Text)
+	if !aborted || refusal.Reply.Text != tooLarge || n.logged["LPUSH"] != 0 {
 		t.Errorf("transactions were logged %d times, and got %q and %v", n.logged["LPUSH"], texts(marked), err)
 	}
 	n.expect("6 7 ", "INCRBY before 0", "INCRBY after 0")
