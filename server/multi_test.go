@@ -56,8 +56,8 @@ func TestTransactionHasBounds(t *testing.T) {
 	value := strings.Repeat("v", 900_000)
 	c.send(request("MULTI") + request("SET", "a", value) + request("SET", "a", value) + request("SET", "a", value) +
 		request("PING") + request("EXEC") + request("GET", "a"))
-	c.want("+OK\r\n" + queuedLine + queuedLine + "-ERR the transaction is larger than a request may be\r\n" +
-		queuedLine +
+	c.want("+OK\r\n" + queuedLine + queuedLine + "-ERR the transaction is larger than a request may be: " +
+		"with its watched keys, it may have at most 2097152 bytes (proto-max-bulk-len and 1 MB)\r\n" + queuedLine +
 		"-EXECABORT Transaction discarded because of previous errors.\r\n$-1\r\n")
 	eventually(t, "the memory is released", func() bool {
 		return s.resources.Limits.Budget.Taken(connection.Requests) == 0

@@ -5,6 +5,7 @@ package transaction
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"iter"
 	"sync/atomic"
 
@@ -23,10 +24,9 @@ import (
 )
 
 var (
-	errNestedMulti  = resp.NewError("ERR MULTI calls can not be nested")
-	errNoMulti      = resp.NewError("ERR Command not allowed inside a transaction")
-	errQueueTooLong = resp.NewError("ERR the transaction is larger than a request may be")
-	errQueueBudget  = resp.NewError(connection.TooBusy)
+	errNestedMulti = resp.NewError("ERR MULTI calls can not be nested")
+	errNoMulti     = resp.NewError("ERR Command not allowed inside a transaction")
+	errQueueBudget = resp.NewError(connection.TooBusy)
 )
 
 // State holds a session's queued calls and watched keys. It belongs to the session's goroutine, except for the fields
@@ -186,12 +186,15 @@ func LacksRoom(spec *command.Spec, db int, args [][]byte, memory *fsm.Memory) bo
 		grows && command.IsOutOfMemory(memory.Internal.Database(db))
 }
 
+func (t *State) bytesMax() int64 { return t.limits.BulkMax.Load() + connection.RequestSlack }
+
 // reserve takes memory from the server's budget for what the transaction keeps.
 func (t *State) reserve(size int64) resp.Reply {
 	t.Bytes += size
 	t.held.Store(t.Bytes)
-	if t.Bytes > t.limits.BulkMax.Load()+connection.RequestSlack {
-		return errQueueTooLong
+	if limit := t.bytesMax(); t.Bytes > limit {
+		return resp.NewError(fmt.Sprintf("ERR the transaction is larger than a request may be: with its watched keys, "+
+			"it may have at most %d bytes (proto-max-bulk-len and 1 MB)", limit))
 	}
 	if need := t.Bytes - t.charged; t.Bytes > freeQueueBytes && need > 0 {
 		need = max(need, budgetStep)
@@ -215,6 +218,9 @@ func (t *State) Watch(db int, keys [][]byte, read func(req *fsm.Request) resp.Re
 				t.watchedKeys = map[watchedKey]bool{}
 			}
 			t.watchedKeys[k] = true
+		}
+		if t.Bytes+size > t.bytesMax() { // reserve will reject it
+			break
 		}
 	}
 	if len(added) == 0 {
