@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
 )
@@ -33,6 +34,16 @@ func (t *versionTable) aclCommands() []Spec {
 			Since:    "0.5.0",
 			Summary:  "Sets the password of the default user.",
 			Run:      t.cmdSetPassword,
+		},
+		{
+			Name:     startupName,
+			Arity:    -startupWords,
+			Flags:    Write | Internal | WhileFollowing,
+			Version:  gate.StartupValues,
+			Category: CategoryServer,
+			Since:    sinceNextRelease,
+			Summary:  "Applies and records edits of the nodes' configuration.",
+			Run:      t.cmdStartup,
 		},
 		{
 			Name:     "ACTAS",

@@ -43,7 +43,7 @@ func (s *Spec) WithoutSecrets(args [][]byte) [][]byte {
 	}
 	is := func(i int, word string) bool { return bytes.EqualFold(args[i], []byte(word)) }
 	switch s.Name {
-	case "SETUSERS", "SETPASSWORD", "LOGIN":
+	case "SETUSERS", "SETPASSWORD", "LOGIN", startupName:
 		return args[:1]
 	case "AUTH":
 		hide(1, len(args))

@@ -29,7 +29,8 @@ var errNotUpkeep = errors.New("the proposal has a write")
 // IsUpkeep reports whether a proposal consists only of upkeep commands.
 func IsUpkeep(payload []byte) bool {
 	return len(payload) <= upkeepMax && fsm.EachCall(payload, func(c fsm.Call) error {
-		if len(c.Args) > 0 && (string(c.Args[0]) == sweepExpired || string(c.Args[0]) == setUnitMB) {
+		onlyRecords := len(c.Args) == startupWords && string(c.Args[0]) == startupName
+		if onlyRecords || len(c.Args) > 0 && (string(c.Args[0]) == sweepExpired || string(c.Args[0]) == setUnitMB) {
 			return nil
 		}
 		return errNotUpkeep

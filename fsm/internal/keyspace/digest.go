@@ -63,6 +63,7 @@ func (ks *State) Hash(time int64) uint64 {
 		h = layout.Mix(h)
 	}
 	h += ks.Settings.Internal.LastMessage*layout.Golden + ks.Settings.replicationSum() + ks.absenceSum()
+	h += ks.Settings.Internal.Startup.Sum()
 	if ks.Timestamp != 0 {
 		h += layout.Mix(uint64(ks.Timestamp) * layout.Golden)
 	}
@@ -116,6 +117,9 @@ func (ks *State) Digest(r pebble.Reader, time int64) (uint64, error) {
 		writeNumbers(h, sum)
 	}
 	if sum := ks.Settings.replicationSum(); sum != 0 {
+		writeNumbers(h, sum)
+	}
+	if sum := ks.Settings.Internal.Startup.Sum(); sum != 0 {
 		writeNumbers(h, sum)
 	}
 	if sum := ks.shardSum(); sum != 0 {

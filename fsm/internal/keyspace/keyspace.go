@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/cluster/startup"
 	"redoubt/internal/datatype"
 )
 
@@ -188,6 +189,9 @@ func (ks *State) WriteChanges(b *pebble.Batch, old *State) (err error) {
 	if now.Internal.Replication != before.Internal.Replication {
 		set(true, metaReplication, now.Internal.Replication.Encode())
 	}
+	if now.Internal.Startup != before.Internal.Startup {
+		set(true, metaStartup, now.Internal.Startup.Encoded())
+	}
 	set(now.Following != before.Following, metaFollowing, now.Following.encode())
 	set(ks.Ahead != old.Ahead, metaAhead, order.AppendUint64(nil, uint64(ks.Ahead)))
 	set(ks.Timestamp != old.Timestamp, metaTimestamp, order.AppendUint64(nil, uint64(ks.Timestamp)))
@@ -232,7 +236,12 @@ func Read(r pebble.Reader) (State, error) {
 	if ks.Traps, err = readTraps(r); err != nil {
 		return ks, err
 	}
+	record, err := readMeta(r, metaStartup)
+	if err != nil {
+		return ks, err
+	}
 	s := &ks.Settings
+	s.Internal.Startup = startup.Store(record)
 	approximates := uint32(0)
 	err = cmp.Or(readNumber(r, metaVersion, &ks.Version), readNumber(r, metaAhead, &ks.Ahead),
 		readNumber(r, metaTimestamp, &ks.Timestamp), readNumber(r, metaLastMessage, &s.Internal.LastMessage),

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/cluster/startup"
 	"redoubt/internal/datatype"
 )
 
@@ -157,6 +158,7 @@ func TestWriteAndRead(t *testing.T) {
 	s.Chosen = 5
 	s.Internal.Approximates = true
 	s.Internal.LastMessage = 77
+	s.Internal.Startup = startup.Store([]byte("{}"))
 	s.Internal.Limits.Set(15, DatabaseLimit{MaxMemory: 1 << 40, HasPolicy: true})
 	b := db.NewBatch()
 	if err := errors.Join(want.Renew(1), want.Stage(), want.WriteChanges(b, &old), b.Commit(nil)); err != nil {

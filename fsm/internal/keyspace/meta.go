@@ -142,6 +142,7 @@ var (
 	metaHidden       = []byte{layout.TableMeta, 'i'} // State.Hidden 24; missing: 0
 	metaReplication  = []byte{layout.TableMeta, 'e'} // see replication.State; missing: 0
 	metaRemoved      = []byte{layout.TableMeta, 'g'} // State.Removed 8; missing: 0
+	metaStartup      = []byte{layout.TableMeta, 'b'} // see startup.Record; missing: none
 	metaTraps        = []byte{layout.TableMeta, 'k'} // see Traps; missing or empty: none
 )
 

@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
+	"redoubt/internal/cluster/startup"
 	"redoubt/internal/datatype"
 	"redoubt/internal/redis/replication"
 )
@@ -40,6 +41,7 @@ type Settings struct {
 		// It is not configurable, but Settings is the replicated state that a server can read without a request.
 		LastMessage uint64
 		Replication replication.State
+		Startup     startup.Stored
 	} `json:"-"`
 }
 

@@ -67,6 +67,7 @@ var internalCases = []internalCase{
 	{call: "ACTAS user", kinds: "keys"},
 	{call: "LOGIN user 01234567890123456789012345678901", kinds: "keys"},
 	{call: "SETCONFIG ALWAYS maxmemory 1", kinds: "keys"},
+	{call: "NODE|STARTUP 0 {} maxmemory 1", kinds: "keys"},
 	{call: "SETCOMMANDS 0", kinds: "keys"},
 	{call: "SETVERSION 3", kinds: "keys"},
 	{call: "SETUNITMB 1", kinds: "keys"},
