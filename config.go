@@ -117,8 +117,8 @@ type Config struct {
 	// DiskUsage overrides how free space is measured. Default: the operating system is queried.
 	DiskUsage DiskUsage
 	// MaxMemory, MaxMemoryPolicy and MaxMemorySamples limit the size of the data set, as in Redis. They are
-	// cluster-wide: the cluster adopts them if it has never had a limit and all nodes were opened with the same values.
-	// After that, only CONFIG SET changes them. Defaults: 0 (no limit), noeviction and 5.
+	// cluster-wide: a new or changed value applies once all nodes were opened with it. An unchanged or zero value does
+	// not undo CONFIG SET. Defaults: 0 (no limit), noeviction and 5.
 	MaxMemory        int64
 	MaxMemoryPolicy  string
 	MaxMemorySamples int64

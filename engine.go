@@ -48,6 +48,7 @@ func (e Engine) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress
 func (e Engine) AwaitVersions(ctx context.Context) error { return e.node.AwaitVersions(ctx) }
 
 // OfferSettings supplements the cluster-wide settings in Config. Values use the format of CONFIG GET.
+// Pass all in one call: a setting that is left out and then added counts as edited. A server adds its users.
 func (e Engine) OfferSettings(values map[string]string) { e.node.OfferSettings(values) }
 
 // IsGuest reports whether the node joined an existing cluster and is not its only member.

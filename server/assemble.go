@@ -65,9 +65,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.watchSettings()
 	s.params = s.newParameters()
 	s.params.Load(cfg.Parameters, s.log)
-	if s.saver() == nil { // see Internal.ApplyConfig
-		s.extensions.OfferSettings(s.params.SettingsIn(cfg.Parameters, s.log))
-	}
+	s.extensions.OfferSettings(s.startupValues())
 	s.sessionEnv.handlers = s.newHandlers(status)
 	s.assembleCallbacks() // last, since the engine may call them at once
 	return s

@@ -3,10 +3,12 @@ package server
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/startup"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/saving"
 	"redoubt/server/internal/params"
@@ -59,6 +61,17 @@ func saverParameters(saver *saving.Saver) []params.Parameter {
 			},
 		},
 	}
+}
+
+// startupValues returns the configured users and cluster-wide settings. As redis-server there are none, since
+// ApplyConfig applies them. Whatever the node is given later, as redoubt, then counts as an edit.
+func (s *Server) startupValues() startup.Values {
+	if s.saver() != nil {
+		return nil
+	}
+	values := s.users.StartupValues()
+	maps.Copy(values, s.params.SettingsIn(s.cfg.Parameters, s.log))
+	return values
 }
 
 // ApplyConfig replaces the users and cluster-wide settings of a single node by the configured ones, as a restart of

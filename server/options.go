@@ -58,13 +58,14 @@ type Config struct {
 	// TRACKING): 1.2 s if 0. CONFIG SET tracking-max-lag changes it.
 	TrackingMaxLag time.Duration
 
-	// RequirePass is the password of the default user unless the cluster has another one. It may be empty.
+	// RequirePass is the password of the default user. It may be empty. A change applies once all nodes have it.
 	RequirePass string
 	// ResetPassword enables the default user at startup, and replaces its passwords with RequirePass.
 	ResetPassword bool
 	// UnixSocket and UnixSocketPerm are only reported by CONFIG GET. The application opens the socket.
 	UnixSocket, UnixSocketPerm string
-	// ACLFile is the file for ACL LOAD and ACL SAVE. It also provides the initial users, and may be empty.
+	// ACLFile is the file for ACL LOAD and ACL SAVE. It also provides the initial users, and may be empty. Edited
+	// lines apply once all nodes were started with them.
 	ACLFile string
 	// ACLFileMissing makes ACLFile mandatory for a cluster without users. If the file does not exist, nobody can log in
 	// to such a cluster, and the function is called once the leader has confirmed that there are no users. If nil, the
@@ -76,8 +77,8 @@ type Config struct {
 	// MasterUser and MasterAuth are the credentials for a server that the cluster follows; changed by CONFIG SET.
 	MasterUser, MasterAuth string
 
-	// Parameters holds initial values for CONFIG SET parameters, by name: see CheckParameter. A cluster-wide value only
-	// applies if the parameter has never been set and all nodes were started with the same value.
+	// Parameters holds initial values for CONFIG SET parameters, by name: see CheckParameter. A cluster-wide value
+	// applies if it is new or changed, once all nodes were started with it.
 	Parameters map[string]string
 	File       string // the settings file that CONFIG REWRITE changes; may be empty
 

@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/node/maintenance"
 	"redoubt/internal/node/settings"
+	"redoubt/internal/shard"
 )
 
 // clusterSettings returns the cluster-wide settings that the configuration has a value for.
@@ -31,7 +32,7 @@ func (c Config) clusterSettings() settings.Values {
 	return values
 }
 
-// OfferSettings adds cluster-wide settings to the configured ones. Values use CONFIG GET's format.
+// OfferSettings adds the startup.Values of the node's server to the configured ones.
 func (n *Node) OfferSettings(values map[string]string) { n.offer.Add(values) }
 
 // HasJoined reports whether the node has joined a cluster that other nodes had founded, and is not its only member.
@@ -43,7 +44,9 @@ func (n *Node) newReconciler(chores *maintenance.Proposer) *settings.Reconciler 
 	versions := n.versions
 	self := n.id.NodeID
 	return &settings.Reconciler{
+		Self:     self,
 		Offer:    n.offer,
+		Decides:  n.decides,
 		Settings: n.state.Settings,
 		Notify:   group.Notify,
 		Log:      chores.Log,
@@ -65,6 +68,17 @@ func (n *Node) newReconciler(chores *maintenance.Proposer) *settings.Reconciler 
 			return ids
 		},
 	}
+}
+
+// decides reports whether this node's shard may change an entry of the configuration, instead of copying it from the
+// home shard.
+func (n *Node) decides(entry string) bool {
+	v := n.Shards().View()
+	if v == nil && !n.Shards().Joining() {
+		return true
+	}
+	isHome := v != nil && v.Self == shard.Home
+	return (isHome || command.IsOfOneShard(entry)) && !command.IsForReplicas(entry)
 }
 
 // offerUnit sets the cluster's limit on the bytes that one call may change, based on the leader's memory. A failed

@@ -55,9 +55,14 @@ func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, sn
 			return snapshots.Size(latest)
 		},
 	}
+	reconciler := n.newReconciler(proposer)
+	reconciled := make(chan struct{}, 1)
+	if len(g.Members()) == 1 { // nobody else has to agree, so the first client can already see an edit
+		n.catchUp.DelayStart(reconciled)
+	}
 	return []task{
 		n.versions.raise,
-		n.newReconciler(proposer).Run,
+		func(ctx context.Context) { reconciler.Run(ctx, func() { await.Notify(reconciled) }) },
 		evictor.Run,
 		reclaimer.Run,
 		reclaimer.RunFlushes,

@@ -37,6 +37,7 @@ type Tracker struct {
 	timeout time.Duration // how long a request may wait
 	group   Group         // nil until Run
 	started chan struct{}
+	ready   <-chan struct{} // see DelayStart
 
 	commit atomic.Uint64 // the commit index last reported by the leader
 	// catchingUp is set when the node is found behind that index, and cleared when the leader stops answering.
@@ -58,15 +59,23 @@ func NewTracker(clock func() time.Duration, requestTimeout time.Duration) *Track
 	return t
 }
 
+// DelayStart makes Started also wait for a signal, within startGrace. It must be called before Run.
+func (t *Tracker) DelayStart(ready <-chan struct{}) { t.ready = ready }
+
 // Run issues a read barrier every interval until ctx ends. It must be called exactly once.
 func (t *Tracker) Run(ctx context.Context, g Group, interval time.Duration) {
 	t.group = g
 	var starting sync.WaitGroup
 	defer starting.Wait()
 	starting.Go(func() {
+		grace, cancel := context.WithTimeout(ctx, startGrace)
+		defer cancel()
 		t.awaitStart(ctx)
 		if t.group.Lacks(t.commit.Load()) {
 			t.graceEnd.Store(0)
+		}
+		if t.ready != nil {
+			await.Receive(grace, t.ready)
 		}
 		close(t.started)
 	})

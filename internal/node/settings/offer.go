@@ -1,12 +1,23 @@
-// Package settings initialises cluster-wide settings from the nodes' startup configuration.
+// Package settings applies the nodes' startup configuration to the cluster-wide settings and to the users.
 //
-// Flags belong to one node, but these settings affect all. If any node's flags could set them, a single misconfigured
-// node could make the whole cluster evict keys, and a restart could undo a CONFIG SET. A configured value therefore
-// only takes effect if the setting has never been set and all nodes were started with the same value.
+// Flags and files belong to one node, but these values affect all. If any node could apply its own, a single
+// misconfigured node could make the whole cluster evict keys, and a restart would undo CONFIG SET and ACL SETUSER. An
+// entry of the configuration therefore takes effect only if all nodes were started with it, and one of these holds:
 //
-// Each node checks this once per startup, whether or not it is the leader, so the last node of a rolling restart is the
-// one that finds agreement. Nodes compare values outside the log, which works at every cluster version. A node that
-// does not answer, because it is down or runs an older release, has not agreed yet.
+//   - It is a setting that has never been set. This works at every cluster version.
+//   - It was edited: it differs from the startup.Record in the replicated state.
+//
+// A cluster without a record, which is a new or an upgraded one, first records the values that it finds and applies
+// none of them as edits. The first users are not stored here, but by the server.
+//
+// Each node checks its values at startup, whether or not it is the leader, so the last node of a rolling restart is the
+// one that finds agreement:
+//
+//  1. It passes a read barrier, and compares its values with the settings and the record.
+//  2. If any differ, it asks the other members for theirs, outside the log. A node that does not answer, because it is
+//     down or runs an older release, has not agreed yet.
+//  3. It logs one call that applies the agreed edits and replaces the record, unless the record has changed since step
+//  1. Each edit is thus applied once. One that is reverted before all nodes have it leaves no trace.
 package settings
 
 import (
@@ -15,13 +26,14 @@ import (
 	"sync"
 
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/startup"
 	"redoubt/internal/system/await"
 )
 
-// Values maps cluster-wide setting names to values, in CONFIG GET's format.
-type Values map[string]string
+// Values are the entries of a node's configuration.
+type Values = startup.Values
 
-// message tells the other nodes the values of its sender. With Ask, they answer with their own.
+// message tells the other nodes the digests of its sender's values. With Ask, they answer with their own.
 type message struct {
 	Ask    bool   `json:"ask,omitempty"`
 	Values Values `json:"values,omitempty"`
@@ -35,27 +47,34 @@ func (m message) encode() []byte {
 // Offer holds this node's startup values and those reported by other nodes. It is safe for concurrent use.
 type Offer struct {
 	added chan struct{} // signals that own has changed
+	first Values
 
-	mu     sync.Mutex
-	own    Values
-	others map[uint64]Values
+	mu      sync.Mutex
+	own     Values
+	digests Values // of own
+	others  map[uint64]Values
 }
 
 // NewOffer returns the offer of a node with the given values.
 func NewOffer(values Values) *Offer {
-	o := &Offer{added: make(chan struct{}, 1), own: Values{}, others: map[uint64]Values{}}
-	o.Add(values)
+	o := &Offer{added: make(chan struct{}, 1), first: values, own: Values{}, others: map[uint64]Values{}}
+	o.add(nil)
 	return o
 }
 
-// Add adds values to those of this node.
+// Add adds the values of the node's server. Those given to NewOffer prevail, or each startup would be two edits.
 func (o *Offer) Add(values Values) {
-	if len(values) == 0 {
-		return
-	}
+	all := Values{startup.Server: ""}
+	maps.Copy(all, values)
+	o.add(all)
+}
+
+func (o *Offer) add(values Values) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	maps.Copy(o.own, values)
+	maps.Copy(o.own, o.first)
+	o.digests = o.own.Digests()
 	await.Notify(o.added)
 }
 
@@ -71,7 +90,7 @@ func (o *Offer) Heard(from uint64, body []byte) (answer []byte) {
 	if !m.Ask {
 		return nil
 	}
-	return message{Values: o.own}.encode()
+	return message{Values: o.digests}.encode()
 }
 
 func (o *Offer) values() Values {
@@ -86,7 +105,7 @@ func (o *Offer) question() []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	clear(o.others)
-	return message{Ask: true, Values: o.own}.encode()
+	return message{Ask: true, Values: o.digests}.encode()
 }
 
 // answers returns the values of the nodes that have answered since the last question.

@@ -1,7 +1,6 @@
 package settings
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -11,106 +10,115 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/cluster/startup"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/await"
 )
 
 const (
-	// retryInterval is the backoff after an attempt that leaves settings undecided.
+	// retryInterval is the backoff after an attempt that leaves entries undecided.
 	retryInterval = 50 * time.Millisecond
 	// An attempt checks for the answers of the other nodes answerPolls times, at intervals of answerPoll.
 	answerPoll, answerPolls = 5 * time.Millisecond, 100
 	// quietAttempts is how many attempts a node may leave unanswered before the operator is warned.
 	quietAttempts = 4
+	// watchInterval is how often an idle Reconciler checks the members and the cluster version.
+	watchInterval = time.Second
 )
 
-// Reconciler applies the package's rule to one node's values, and warns about each value that has no effect.
+// Reconciler applies the package's rules to one node's values, and warns about each value that has no effect.
 type Reconciler struct {
+	Self  uint64
 	Offer *Offer
 	// CatchUp waits until Settings and Others are current.
 	CatchUp  func(ctx context.Context) error
 	Settings func() fsm.Settings
 	// Others returns the ids of the other nodes that have to agree.
 	Others func() []uint64
+	// Decides reports whether this shard may change an entry.
+	Decides func(entry string) bool
 	// Notify sends a message to all other nodes.
 	Notify func(message []byte)
 	Log    func(calls ...fsm.Call) (resp.Reply, error)
 	Logger *zap.Logger
+
+	warned map[warning]bool
 }
 
-// Run reconciles the values of the offer, and does so again whenever values are added, until ctx ends.
-func (r *Reconciler) Run(ctx context.Context) {
-	for await.Receive(ctx, r.Offer.added) {
-		r.reconcile(ctx)
-	}
-}
+// warning identifies a log line that is written only once.
+type warning struct{ message, entry string }
 
-// reconcile returns when each value is in effect or has been warned of, or when ctx ends.
-func (r *Reconciler) reconcile(ctx context.Context) {
-	groups := command.SettingGroups() // those that are undecided
-	attempts := 0
-	var others []uint64 // it only grows, since the removal of a node is not its consent
-	for ok := true; ok && len(groups) > 0; ok = await.Sleep(ctx, retryInterval) {
-		if r.CatchUp(ctx) != nil {
-			continue
-		}
-		own, cluster := r.Offer.values(), r.Settings()
-		groups = slices.DeleteFunc(groups, func(g []string) bool { return r.isDecided(g, own, cluster) })
-		if len(groups) == 0 {
+// Run reconciles the values of the offer until ctx ends. It starts over whenever the values, the members or the cluster
+// version change. It calls done each time that it has reconciled new values.
+func (r *Reconciler) Run(ctx context.Context, done func()) {
+	r.warned = map[warning]bool{}
+	watch := time.NewTicker(watchInterval)
+	defer watch.Stop()
+	var last *survey
+	for {
+		select {
+		case <-r.Offer.added:
+			last = r.reconcile(ctx)
+			done()
+		case <-watch.C:
+			if last != nil && (last.cluster.Version != r.Settings().Version || !slices.Equal(last.others, r.Others())) {
+				last = r.reconcile(ctx)
+			}
+		case <-ctx.Done():
 			return
 		}
-		others = append(others, r.Others()...)
-		slices.Sort(others)
-		others = slices.Compact(others)
-		answers, silent := r.ask(ctx, others)
-		attempts++
-		groups = slices.DeleteFunc(groups, func(g []string) bool { return r.isDisputed(g, own, answers, cluster) })
-		for _, g := range groups {
-			if len(silent) == 0 && isSupported(g, own, cluster) {
-				r.adopt(g, own, cluster) // the next attempt checks the result
-			} else if attempts == quietAttempts {
-				r.warnOfDelay(own.pairs(g), silent)
+	}
+}
+
+// reconcile returns the last survey once each value is in effect or has been warned of, or nil when ctx ends.
+func (r *Reconciler) reconcile(ctx context.Context) *survey {
+	for failures := 0; ctx.Err() == nil; {
+		if r.CatchUp(ctx) == nil {
+			s := newSurvey(r.Offer.values(), r.Settings(), r.Others())
+			if r.attempt(ctx, s, failures >= quietAttempts) {
+				return s
 			}
+			if r.Settings() != s.cluster {
+				continue
+			}
+			failures++
 		}
+		await.Sleep(ctx, retryInterval)
 	}
+	return nil
 }
 
-// isSupported reports whether the cluster version permits this node's values for a group of settings.
-func isSupported(group []string, own Values, cluster fsm.Settings) bool {
-	name := group[0]
-	return command.HasSetting(cluster, name) && cluster.Version >= command.ValueVersion(name, own[name])
-}
-
-// warnOfDelay logs why settings are still undecided: some nodes are silent, or else the cluster version is too low.
-func (r *Reconciler) warnOfDelay(pairs []string, silent []uint64) {
-	if len(silent) > 0 {
-		r.Logger.Warn("settings of this node have no effect yet: all nodes must agree, "+
-			"and some are down or run an older release; CONFIG SET does not wait",
-			zap.Strings("settings", pairs), zap.Uint64s("nodes", silent))
-		return
+// attempt logs what the nodes agree on, and reports whether there was nothing left to do. Otherwise the next attempt
+// checks the result.
+func (r *Reconciler) attempt(ctx context.Context, s *survey, isLate bool) (done bool) {
+	groups, edited := s.unsetGroups(), s.record.Unsettled(s.digests)
+	lacksRecord := s.cluster.Version >= gate.StartupValues && !s.record.Covers(s.digests)
+	r.warnOfOverrides(s, edited)
+	if len(groups) == 0 && len(edited) == 0 && !lacksRecord {
+		return true
 	}
-	r.Logger.Warn("settings of this node have no effect yet: the version of the cluster is too old",
-		zap.Strings("settings", pairs))
-}
-
-// isDecided reports whether a group of settings needs no further action: it either matches this node's values or has
-// already been set.
-func (r *Reconciler) isDecided(group []string, own Values, cluster fsm.Settings) bool {
-	wasSet := command.WasSet(cluster, group[0])
-	differs := false
-	for _, name := range group {
-		current, _ := command.SettingValue(cluster, name)
-		if value, given := own[name]; !given || value == current && !command.AwaitsDefault(cluster, name) {
-			continue
-		}
-		differs = true
-		if wasSet {
-			r.Logger.Warn("a setting of this node has no effect: the cluster has another value; CONFIG SET changes it",
-				zap.String("setting", name), zap.String("node", own[name]), zap.String("cluster", current))
+	answers, silent := r.ask(ctx, s.others)
+	groups = slices.DeleteFunc(groups, func(g []string) bool { return r.isGroupDisputed(s, g, answers) })
+	edited = slices.DeleteFunc(edited, func(entry string) bool { return r.isEditDisputed(s, entry, answers) })
+	adopted := false
+	for _, g := range groups {
+		if len(silent) == 0 && s.isSupported(g) {
+			r.adopt(s, g)
+			adopted = true
+		} else if isLate {
+			r.warnOfDelay(s, g, silent)
 		}
 	}
-	return wasSet || !differs
+	switch {
+	case lacksRecord:
+		_, _ = r.Log(command.StartupCall(s.cluster.Internal.Startup, startup.FirstRecord(r.Self, s.digests, answers)))
+	case len(silent) > 0 && isLate:
+		r.warnOfDelay(s, edited, silent)
+	case len(silent) == 0 && len(edited) > 0 && !adopted: // an edit would mark the rest of its group as set
+		r.apply(s, edited)
+	}
+	return len(groups) == 0 && len(edited) == 0 && !lacksRecord
 }
 
 // ask returns the values of the nodes that answer in time, and the ids of the rest.
@@ -118,6 +126,7 @@ func (r *Reconciler) ask(ctx context.Context, nodes []uint64) (answers map[uint6
 	r.Notify(r.Offer.question())
 	for polls := 0; ; polls++ {
 		answers = r.Offer.answers()
+		maps.DeleteFunc(answers, func(id uint64, _ Values) bool { return !slices.Contains(nodes, id) })
 		silent = slices.DeleteFunc(slices.Clone(nodes), func(id uint64) bool {
 			_, heard := answers[id]
 			return heard
@@ -128,17 +137,12 @@ func (r *Reconciler) ask(ctx context.Context, nodes []uint64) (answers map[uint6
 	}
 }
 
-// isDisputed reports whether another node was started with different values for a group of settings. The group has
-// never been set, so the cluster's current values serve as the defaults for anything that a node omits.
-func (r *Reconciler) isDisputed(group []string, own Values, answers map[uint64]Values, cluster fsm.Settings) bool {
+// isGroupDisputed reports whether another node's values for a group of settings would have another result.
+func (r *Reconciler) isGroupDisputed(s *survey, group []string, answers map[uint64]Values) bool {
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		for _, name := range group {
-			standard, _ := command.SettingValue(cluster, name)
-			if cmp.Or(own[name], standard) != cmp.Or(answers[id][name], standard) {
-				r.Logger.Warn("settings of this node have no effect: another node was started with other values; "+
-					"start all nodes with the same, or use CONFIG SET",
-					zap.Strings("settings", own.pairs(group)), zap.Uint64("other_node", id),
-					zap.String("differs_in", name))
+			if s.resultOf(s.own, name) != s.resultOf(answers[id], name) {
+				r.warnOfDispute(id, name)
 				return true
 			}
 		}
@@ -146,22 +150,97 @@ func (r *Reconciler) isDisputed(group []string, own Values, answers map[uint64]V
 	return false
 }
 
-// adopt proposes this node's values for a group of settings.
-func (r *Reconciler) adopt(group []string, own Values, cluster fsm.Settings) {
+// isEditDisputed reports whether another node lacks an edit. A limit also waits for the policy, and so on for each
+// group of settings.
+func (r *Reconciler) isEditDisputed(s *survey, entry string, answers map[uint64]Values) bool {
+	for _, id := range slices.Sorted(maps.Keys(answers)) {
+		if answers[id].State(entry) != s.digests.State(entry) {
+			if s.change(entry) != nil {
+				r.warnOfDispute(id, entry)
+			}
+			return true
+		}
+	}
+	return s.change(entry) != nil && r.isGroupDisputed(s, groupOf(entry), answers)
+}
+
+// adopt proposes this node's values for a group of settings that has never been set.
+func (r *Reconciler) adopt(s *survey, group []string) {
 	// Older versions can make the call conditional only for the settings whose changes they record.
-	once := cluster.Version >= gate.ChosenSettings || group[0] == "maxmemory" || group[0] == "appendfsync"
-	pairs := own.pairs(group)
+	once := s.cluster.Version >= gate.ChosenSettings || group[0] == "maxmemory" || group[0] == "appendfsync"
+	var pairs []string
+	for _, name := range group {
+		if s.own.Has(name) {
+			pairs = append(pairs, name, s.own[name])
+		}
+	}
 	if reply, err := r.Log(command.SetConfigCall(once, pairs...)); err == nil && reply.Kind == resp.OK.Kind {
 		r.Logger.Info("the cluster has taken settings that all nodes were started with", zap.Strings("settings", pairs))
 	}
 }
 
-// pairs returns alternating names and values for the settings in group that are present in v.
-func (v Values) pairs(group []string) (pairs []string) {
-	for _, name := range group {
-		if value, given := v[name]; given {
-			pairs = append(pairs, name, value)
+// apply proposes the unsettled entries on which all nodes agree.
+func (r *Reconciler) apply(s *survey, agreed []string) {
+	var changes, applied, foreign []string
+	members := append([]uint64{r.Self}, s.others...)
+	for _, entry := range agreed {
+		switch change := s.change(entry); {
+		case change == nil || !s.record.IsEdit(entry, s.digests, members):
+		case r.Decides(entry):
+			changes = append(changes, change...)
+			applied = append(applied, entry)
+		default:
+			foreign = append(foreign, entry)
+		}
+		s.record.Settle(entry, s.digests)
+	}
+	reply, err := r.Log(command.StartupCall(s.cluster.Internal.Startup, s.record, changes...))
+	if err != nil || reply.Kind != resp.OK.Kind {
+		return
+	}
+	if applied != nil {
+		r.Logger.Info("the cluster has taken edits that all nodes were started with", zap.Strings("edits", applied))
+	}
+	if foreign != nil {
+		r.Logger.Info("edits have no effect at this shard", zap.Strings("edits", foreign))
+	}
+}
+
+// warnOfOverrides names the settings that were not edited, and for which the cluster was given another value.
+func (r *Reconciler) warnOfOverrides(s *survey, edited []string) {
+	for _, name := range slices.Concat(command.SettingGroups()...) {
+		if s.differs(name) && command.WasSet(s.cluster, name) && !slices.Contains(edited, name) {
+			r.warn("a setting of this node has no effect: the cluster has another value; CONFIG SET changes it", name,
+				zap.String("setting", name), zap.String("node", s.own[name]), zap.String("cluster", s.current(name)))
 		}
 	}
-	return pairs
+}
+
+func (r *Reconciler) warnOfDispute(other uint64, entry string) {
+	r.warn("a setting or user of this node has no effect yet: another node was started with other values; "+
+		"start all nodes with the same, or use CONFIG SET or ACL SETUSER", entry,
+		zap.Uint64("other_node", other), zap.String("differs_in", entry))
+}
+
+// warnOfDelay logs why entries are still undecided: some nodes are silent, or else the cluster version is too low.
+func (r *Reconciler) warnOfDelay(s *survey, entries []string, silent []uint64) {
+	for _, entry := range entries {
+		switch {
+		case s.change(entry) == nil:
+		case len(silent) > 0:
+			r.warn("a setting or user of this node has no effect yet: all nodes must agree, and some are down or run "+
+				"an older release; CONFIG SET and ACL SETUSER do not wait", entry,
+				zap.String("name", entry), zap.Uint64s("nodes", silent))
+		default:
+			r.warn("a setting of this node has no effect yet: the version of the cluster is too old", entry,
+				zap.String("name", entry))
+		}
+	}
+}
+
+func (r *Reconciler) warn(message, entry string, fields ...zap.Field) {
+	if w := (warning{message, entry}); !r.warned[w] {
+		r.warned[w] = true
+		r.Logger.Warn(message, fields...)
+	}
 }

@@ -16,7 +16,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// TestReconcile starts a node whose only peer has the given values, or is silent and then removed.
+// TestReconcile starts a node whose only peer has the given values, or is silent. The cluster version has no
+// record of startup values yet.
 func TestReconcile(t *testing.T) {
 	limit := Values{"maxmemory": "100"}
 	for name, c := range map[string]struct {
@@ -24,14 +25,14 @@ func TestReconcile(t *testing.T) {
 		version         uint32
 		logged, warning string
 	}{
-		"agreed": {limit, limit, gate.Next, "[SETCONFIG ONCE maxmemory 100]", ""},
-		"explicit default": {limit, Values{"maxmemory": "100", "maxmemory-samples": "5"}, gate.Next,
+		"agreed": {limit, limit, gate.Clones, "[SETCONFIG ONCE maxmemory 100]", ""},
+		"explicit default": {limit, Values{"maxmemory": "100", "maxmemory-samples": "5"}, gate.Clones,
 			"[SETCONFIG ONCE maxmemory 100]", ""},
-		"other policy": {limit, Values{"maxmemory": "100", "maxmemory-policy": "allkeys-lru"}, gate.Next, "",
+		"other policy": {limit, Values{"maxmemory": "100", "maxmemory-policy": "allkeys-lru"}, gate.Clones, "",
 			"other values"},
-		"peer without flag": {limit, Values{}, gate.Next, "", "other values"},
-		"silent peer":       {limit, nil, gate.Next, "", "some are down"},
-		"only defaults":     {Values{"appendfsync": "always"}, nil, gate.Next, "", ""},
+		"peer without flag": {limit, Values{}, gate.Clones, "", "other values"},
+		"silent peer":       {limit, nil, gate.Clones, "", "some are down"},
+		"only defaults":     {Values{"appendfsync": "always"}, nil, gate.Clones, "", ""},
 		"old version": {Values{"appendfsync": "everysec"}, Values{"appendfsync": "everysec"},
 			gate.First, "", "too old"},
 		"newer value": {Values{"replicate-for": "redis-7.4"}, Values{"replicate-for": "redis-7.4"},
@@ -41,7 +42,6 @@ func TestReconcile(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				core, warnings := observer.New(zap.WarnLevel)
 				cluster := fsm.Settings{Version: c.version, Packing: fsm.DefaultPacking}
-				others := []uint64{2}
 				logged := ""
 				offer := NewOffer(c.own)
 				r := &Reconciler{
@@ -49,10 +49,7 @@ func TestReconcile(t *testing.T) {
 					Logger:   zap.New(core),
 					CatchUp:  func(context.Context) error { return nil },
 					Settings: func() fsm.Settings { return cluster },
-					Others: func() []uint64 {
-						defer func() { others = nil }()
-						return others
-					},
+					Others:   func() []uint64 { return []uint64{2} },
 					Notify: func(question []byte) {
 						if c.peer != nil {
 							offer.Heard(2, NewOffer(c.peer).Heard(1, question[1:])[1:])
@@ -67,7 +64,7 @@ func TestReconcile(t *testing.T) {
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				r.Run(ctx)
+				r.Run(ctx, func() {})
 				if logged != c.logged {
 					t.Errorf("logged %q, want %q", logged, c.logged)
 				}

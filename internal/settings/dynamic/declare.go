@@ -34,7 +34,7 @@ var (
 	ProtectedMode = local("protected-mode", yesNo(), true,
 		"Accept only local clients while the default user has no password.")
 	RequirePass = external("requirepass", text(), "",
-		"Initial password for the default user. Use CONFIG SET or ACL SETUSER to change an existing one.",
+		"Password for the default user. A change applies once all nodes have restarted with it.",
 		more("See [users](access-control.md)."))
 	TLSAuthClientsUser = local("tls-auth-clients-user", oneOf("CN", "URI", "off"), "off",
 		"Client certificate field that names the user to authenticate as: CN, URI or off.", flag("TLS and secrets"))

@@ -15,7 +15,7 @@ import (
 )
 
 // TestSettingsFile: what CONFIG SET knows counts from a file, lasts by CONFIG REWRITE, and a node names the lines that
-// the cluster overrules.
+// the cluster overrules. Only edited lines overrule the cluster.
 func TestSettingsFile(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "redoubt.conf")
@@ -58,15 +58,21 @@ func TestSettingsFile(t *testing.T) {
 	is("timeout", "300")
 	is("set-max-intset-entries", "98")
 
-	write("other", "maxmemory 50mb\nset-max-intset-entries 97\n")
+	if got, err := ask(p, "CONFIG", "SET", "maxmemory", "70mb", "requirepass", "other"); got != "OK" {
+		t.Fatal(got, err)
+	}
 	restart()
-	for _, want := range []string{
-		"requirepass has no effect", harness.IgnoredWarning("maxmemory"),
-		harness.IgnoredWarning("set-max-intset-entries"),
-	} {
+	for _, want := range []string{"requirepass has no effect", harness.IgnoredWarning("maxmemory")} {
 		nodetest.Eventually(t, want, func() bool { return strings.Contains(p.LastOutput(), want) })
 	}
-	is("set-max-intset-entries", "98")
+
+	write("third", "maxmemory 100mb\n")
+	restart()
+	p.AwaitOutput(`{"edits": ["requirepass"]}`)
+	write(`"a b"`, "maxmemory 100mb\nset-max-intset-entries 97\n")
+	restart()
+	is("set-max-intset-entries", "97")
+	is("maxmemory", "73400320")
 }
 
 // TestRewriteOfAllParameters: a node starts with what CONFIG REWRITE has made of each parameter that can be set.

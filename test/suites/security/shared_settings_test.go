@@ -81,13 +81,17 @@ func TestFlagsCountWhenAllNodesAgree(t *testing.T) {
 	awaitSetting(t, second, "maxmemory-policy", "allkeys-lru")
 	awaitSetting(t, second, "appendfsync", "everysec")
 	awaitSetting(t, second, "notify-keyspace-events", "AKE")
-	first.AwaitOutput(harness.IgnoredWarning("set-max-intset-entries"))
+	awaitSetting(t, second, "set-max-intset-entries", "7")
 
 	restartAdding(second, "--appendfsync", "always", "--maxmemory", "0")
-	second.AwaitOutput(harness.IgnoredWarning("appendfsync"))
-	second.AwaitOutput(harness.IgnoredWarning("maxmemory"))
-	if log := second.LastOutput(); strings.Contains(log, harness.IgnoredWarning("maxmemory-policy")) ||
-		strings.Contains(log, harness.IgnoredWarning("lfu-log-factor")) {
+	nodetest.Eventually(t, "the node names its edits", func() bool {
+		log := second.LastOutput()
+		return strings.Contains(log, `"differs_in": "appendfsync"`) &&
+			strings.Contains(log, `"differs_in": "maxmemory"`)
+	})
+	awaitSetting(t, second, "maxmemory", "2097152")
+	log := second.LastOutput()
+	if strings.Contains(log, "maxmemory-policy") || strings.Contains(log, "lfu-log-factor") {
 		t.Errorf("a warning about a flag that is in effect or absent:\n%s", log)
 	}
 }
@@ -152,7 +156,7 @@ func TestPasswordThatIsGivenLater(t *testing.T) {
 	}
 }
 
-// TestACLFileThatIsGivenLater: the file protects an open cluster without taking users away, and never keeps it open.
+// TestACLFileThatIsGivenLater: the file protects an open cluster, and never keeps it open.
 func TestACLFileThatIsGivenLater(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -167,8 +171,52 @@ func TestACLFileThatIsGivenLater(t *testing.T) {
 	restartAdding(p, "--aclfile",
 		harness.WriteFile(t, dir, "closed.acl", "user default off\nuser admin on >root ~* +@all\nuser old on >other\n"))
 	mustDemandPassword(t, p)
-	p.AwaitOutput("requirepass has no effect: the default user of the cluster is off")
-	p.AwaitOutput(`{"users": ["default", "old"]}`)
 	awaitLogin(t, p, "admin", "root")
-	awaitLogin(t, p, "old", "secret")
+	awaitLogin(t, p, "old", "other")
+	restartAdding(p)
+	p.AwaitOutput("requirepass has no effect: the default user of the cluster is off")
+}
+
+// TestEditedUsers rolls out a new password and ACL file, while commands have changed other users.
+func TestEditedUsers(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	const kept = "user kept on >file +ping\n"
+	before := harness.WriteFile(t, dir, "before.acl", kept+"user former on >pw +ping\nuser moved on >first +ping\n")
+	after := harness.WriteFile(t, dir, "after.acl", kept+"user moved on >second +ping\n")
+	c := harness.NewFounders(t, "--self-heal", "--requirepass", "old-sesame", "--aclfile", before)
+	for _, p := range c {
+		p.Launch()
+	}
+	awaitLogin(t, c[0], "default", "old-sesame")
+	admin := login(t, c[0], "default", "old-sesame")
+	for _, name := range []string{"kept", "added"} {
+		nodetest.Eventually(t, "a command sets a user", func() bool {
+			_, err := admin.Do("ACL", "SETUSER", name, "reset", "on", ">command")
+			return err == nil
+		})
+	}
+	nodetest.Eventually(t, "the first values are recorded", func() bool {
+		entries, _ := admin.Do("RAFT", "LOG", "1", "1000")
+		return strings.Contains(fmt.Sprint(entries), "NODE|STARTUP")
+	})
+	for _, p := range c {
+		awaitLogin(t, p, "former", "pw")
+		restartAdding(p, "--requirepass", "new-sesame", "--aclfile", after)
+		if p != c[2] {
+			p.AwaitOutput(`"differs_in": "user former"`)
+			p.AwaitOutput(`"differs_in": "requirepass"`)
+		}
+	}
+	for _, p := range c {
+		awaitLogin(t, p, "default", "new-sesame")
+		awaitLogin(t, p, "moved", "second")
+		awaitLogin(t, p, "kept", "command")
+		awaitLogin(t, p, "added", "command")
+		harness.WantRefusal(t, "WRONGPASS")(p.Do("AUTH", "former", "pw"))
+		harness.WantRefusal(t, "WRONGPASS")(p.Do("AUTH", "old-sesame"))
+		if log := p.Output(); strings.Contains(log, "sesame") || strings.Contains(log, "requirepass has no effect") {
+			t.Errorf("a password or a false warning:\n%s", log)
+		}
+	}
 }

@@ -30,6 +30,7 @@ func (e *fakeEngine) ForNode(req *fsm.Request) error {
 	return nil
 }
 func (e *fakeEngine) Users() *fsm.Users          { return e.applied }
+func (e *fakeEngine) Settings() fsm.Settings     { return fsm.Settings{} }
 func (e *fakeEngine) View() nodeinfo.View        { return nodeinfo.View{Leader: 1} }
 func (e *fakeEngine) Staleness() time.Duration   { return 0 }
 func (e *fakeEngine) Loading() bool              { return false }

@@ -10,25 +10,27 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/startup"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/system/await"
 )
 
-// A node's configuration may include a password and an ACL file, which have two effects:
+// A node's configuration may include a password and an ACL file, which have three effects:
 //
 //   - They supply the initial users of a cluster that has none.
 //   - If they protect the default user, they lock the node: it requires a password regardless of the cluster's users,
 //     until a command removes the password while the node is running.
+//   - Once all nodes have the same edit of them, it is applied: see internal/node/settings.
 //
-// An initial member writes both to the log. A node that joined later leaves the cluster unchanged, and only locks
-// itself.
+// An initial member writes the first two to the log. A node that joined later only locks itself.
 
 // configured holds the users defined by the node's configuration. It is immutable after New.
 type configured struct {
 	password *acl.PasswordHash // of the default user, or nil
 	file     []*acl.User       // the users of the ACL file
 	lock     *acl.User         // the default user if it needs a password or is off, or nil
+	hasFile  bool              // the ACL file was read
 	unusable bool              // the ACL file is invalid or missing
 	missing  bool              // the ACL file is mandatory, and does not exist
 }
@@ -48,6 +50,7 @@ func (u *Users) readConfigured() (c configured) {
 	} else if u.cfg.File != "" {
 		c.file, err = u.ReadFile()
 	}
+	c.hasFile = err == nil && u.cfg.File != ""
 	switch at := slices.IndexFunc(c.file, isDefault); {
 	case errors.Is(err, fs.ErrNotExist) && u.cfg.FileMissing != nil:
 		log.Warn("the ACL file does not exist: this node serves only if the cluster has users",
@@ -68,6 +71,22 @@ func (u *Users) readConfigured() (c configured) {
 		c.file[at] = table.WithLogin(c.file[at], c.lock)
 	}
 	return c
+}
+
+// StartupValues returns the configured password and users.
+func (u *Users) StartupValues() startup.Values {
+	c := &u.configured
+	values := startup.Values{}
+	if c.password != nil {
+		values[startup.Password] = c.password.Hex()
+	}
+	if c.hasFile {
+		values[startup.ACLFile] = ""
+	}
+	for _, user := range c.file {
+		values[startup.User(user.Name)] = string(user.Encode())
+	}
+	return values
 }
 
 func isDefault(user *acl.User) bool { return user.Name == acl.DefaultName }
@@ -295,8 +314,14 @@ func (u *Users) ofCluster() *acl.Users {
 	return u.cluster
 }
 
-// warnOfDifferences logs a warning if the configured users differ from the cluster's.
+// warnOfDifferences logs a warning if the configured users differ from the cluster's although they were not
+// edited. Edits are reported where they are applied.
 func (u *Users) warnOfDifferences() {
+	own := u.StartupValues()
+	own[startup.Server] = ""
+	edited := u.engine.Settings().Internal.Startup.Record().Unsettled(own.Digests())
+	isEdited := func(name string) bool { return slices.Contains(edited, startup.User(name)) }
+	u.Refresh() // an edit may just have been applied
 	cluster := u.ofCluster()
 	log := u.cfg.Logger
 	c := &u.configured
@@ -305,13 +330,14 @@ func (u *Users) warnOfDifferences() {
 		log.Warn("this node demands a login, but the cluster that it has joined has no password; " +
 			"CONFIG SET requirepass protects all nodes")
 	case c.password == nil || user.NeedsNoAuth() || cluster.Version == 0:
+	case slices.Contains(edited, startup.Password) || isEdited(acl.DefaultName):
 	case !user.On():
 		log.Warn("requirepass has no effect: the default user of the cluster is off")
 	case !user.Accepts(*c.password):
 		log.Warn("requirepass has no effect: the default user of the cluster has another password; " +
 			"CONFIG SET requirepass changes it")
 	}
-	if differing := differingUsers(c.file, cluster); differing != nil {
+	if differing := slices.DeleteFunc(differingUsers(c.file, cluster), isEdited); len(differing) > 0 {
 		log.Warn("users in the ACL file have no effect: the cluster lacks them or has other rules for them; "+
 			"ACL LOAD replaces its users",
 			zap.Strings("users", differing))

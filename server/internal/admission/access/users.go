@@ -38,6 +38,7 @@ type Engine interface {
 	ForNode(req *fsm.Request) error
 	Barrier(latest bool) error
 	Users() *fsm.Users
+	Settings() fsm.Settings
 	View() nodeinfo.View
 	Staleness() time.Duration
 	Loading() bool
