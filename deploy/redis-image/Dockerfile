@@ -25,6 +25,9 @@ COPY --from=program /etc/ssl/certs /etc/ssl/certs
 COPY --from=program /usr/share/doc/redoubt /usr/share/doc/redoubt
 COPY cli.sh docker-entrypoint.sh /usr/local/bin/
 ENV REDIS_SERVER_USER=999:999
+# As in both originals, because clients never connect through the container's loopback interface. A configuration that
+# sets protected-mode overrides this.
+ENV REDOUBT_PROTECTED_MODE=no
 VOLUME /data
 WORKDIR /data
 EXPOSE 6379

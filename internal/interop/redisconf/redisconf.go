@@ -81,9 +81,6 @@ func (c *converter) convert() {
 			c.refuseUnsafe(l)
 			acceptPersistence(l)
 		}
-		if c.last["protected-mode"] == nil {
-			c.same("protected-mode no", "as in the image of Redis")
-		}
 		c.hostSettings()
 	}
 	c.network()

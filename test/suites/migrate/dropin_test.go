@@ -263,7 +263,7 @@ func TestDropInAppliesConfigAtEveryStart(t *testing.T) {
 	s.start("--requirepass leaked --maxmemory 1g --notify-keyspace-events Ex --appendfsync everysec")
 	harness.MustContain(t, s.LastOutput(), `"peers": "127.0.0.1:`, `"cluster secret": true`, `["appendfsync"]`)
 	s.expect("GET k -> NOAUTH", "AUTH env -> WRONGPASS", "AUTH leaked", "CONFIG GET maxmemory -> 1000000000",
-		"CONFIG GET appendfsync -> always", "CONFIG GET protected-mode -> no", "CONFIG GET notify* -> xE",
+		"CONFIG GET appendfsync -> always", "CONFIG GET protected-mode -> yes", "CONFIG GET notify* -> xE",
 		"ACL SETUSER extra on >x +@all", "CONFIG SET appendfsync everysec", "SET k v")
 
 	s.Env = nil
