@@ -6,7 +6,7 @@ func (n *Node) archiveSettings() []Setting {
 	return []Setting{
 		{
 			Name:        "archive",
-			Value:       text(&n.Config.Archive),
+			Value:       path(&n.Config.Archive).asText(),
 			Otherwise:   "no archive",
 			Placeholder: "LOCATION",
 			Help:        "Continuously archive the log and base snapshots to s3://bucket/prefix or a directory.",

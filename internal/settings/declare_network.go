@@ -6,7 +6,7 @@ func (n *Node) startSettings() []Setting {
 	return []Setting{
 		{
 			Name:        "config",
-			Value:       path(new(string)),
+			Value:       Value{Kind: Path, set: text(new(string)).set}, // readFile expands ~
 			Placeholder: "FILE",
 			Help:        "Settings file, with one name and value per line.",
 		},
@@ -27,7 +27,7 @@ func (n *Node) startSettings() []Setting {
 		},
 		{
 			Name:    "data-dir",
-			Value:   path(&n.Config.DataDir),
+			Value:   path(&n.Config.DataDir).required(),
 			Default: "./redoubt-data",
 			PerNode: true,
 			Help:    "Data directory.",
@@ -110,7 +110,7 @@ func (n *Node) networkSettings() []Setting {
 		},
 		{
 			Name:        "unixsocket",
-			Value:       text(&n.Server.UnixSocket),
+			Value:       path(&n.Server.UnixSocket).asText(),
 			Otherwise:   "none",
 			Placeholder: "PATH",
 			InConfig:    immutable,

@@ -123,7 +123,7 @@ func (r *fileReader) takeFlag(flag *fileFlag, l *conffile.Line) error {
 		r.values[flag.Name] = value
 	}
 	for _, env := range flag.envs {
-		if other, isSet := r.env.LookupEnv(env); isSet && other != value {
+		if other, isSet := r.env.LookupEnv(env); isSet && other != value && !flag.ignores(other) {
 			r.note(l, env+" in the environment wins")
 		}
 	}

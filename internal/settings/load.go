@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"redoubt/internal/system/osenv"
 	"redoubt/internal/system/sizes"
@@ -36,11 +37,20 @@ func (in Input) lookup(s Setting) (values []string, variable string) {
 		return given[len(given)-1:], ""
 	}
 	for _, env := range s.Envs() {
-		if value, isSet := in.Env.LookupEnv(env); isSet {
+		if value, isSet := in.Env.LookupEnv(env); isSet && !s.ignores(value) {
 			return []string{value}, env
 		}
 	}
 	return nil, ""
+}
+
+// credentials are the settings that keep strangers out.
+var credentials = []string{"requirepass", "aclfile", "cluster-secret-file"}
+
+// ignores reports whether the value of a variable counts as unset. Templates leave variables empty, which must not erase
+// a credential of the settings file.
+func (s Setting) ignores(value string) bool {
+	return value == "" && slices.Contains(credentials, s.Name)
 }
 
 // Load returns the settings of the command line, the environment and the file that either of them names.

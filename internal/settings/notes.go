@@ -83,14 +83,22 @@ func (n *Node) implausible() (notes []string) {
 	if limit := n.Server.MaxMemoryClients; limit > 0 && limit < minPlausibleLimit {
 		notes = append(notes, fmt.Sprintf(tiny, "maxmemory-clients", limit))
 	}
-	if strings.HasSuffix(n.Server.RequirePass, "\n") {
-		notes = append(notes, "--requirepass ends in a newline, which clients must send as part of the password")
+	for name, password := range map[string]string{
+		"requirepass": n.Server.RequirePass, "join-password": n.JoinLogin.Password, "masterauth": n.Server.MasterAuth,
+	} {
+		if strayInPassword.MatchString(password) {
+			notes = append(notes, "--"+name+" has a newline, a carriage return, a space or quotes around it, which "+
+				"count as part of the password")
+		}
 	}
 	if keep := n.Config.ArchiveKeep; keep > 0 && keep < time.Hour {
 		notes = append(notes, fmt.Sprintf("--archive-keep is only %v: m means minutes, and a month is 30d", keep))
 	}
 	return notes
 }
+
+// strayInPassword matches what env files and echo leave around a password.
+var strayInPassword = regexp.MustCompile(`^\s|\s$|^".*"$|^'.*'$`)
 
 // minPlausibleLimit catches limits that were meant as megabytes but lack the unit.
 const minPlausibleLimit = 100_000

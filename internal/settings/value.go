@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -43,7 +44,39 @@ func text(field *string) Value {
 	}}
 }
 
-func path(field *string) Value { return Value{Kind: Path, set: text(field).set} }
+// leftover matches a path element that a shell, a template or an editor should have changed.
+var leftover = regexp.MustCompile(`^[~"'\s]|["'\s]$|[[:cntrl:]]|\s#|\$[A-Za-z_{(]|\{\{`)
+
+// path refuses leftovers, because a node would create such a directory and start empty in it. Elements that exist are
+// accepted, so that a node finds the files that it has made.
+func path(field *string) Value {
+	return Value{Kind: Path, set: func(name string) (string, error) {
+		for p := name; p != filepath.Dir(p) && !exists(p); p = filepath.Dir(p) {
+			if leftover.MatchString(filepath.Base(p)) {
+				return "", errors.New("expected a path without quotes, ~, variables, comments or stray white space")
+			}
+		}
+		return text(field).set(name)
+	}}
+}
+
+// asText is for a location that need not exist as a file, so that the settings file reads it like any text.
+func (v Value) asText() Value {
+	v.Kind = Text
+	return v
+}
+
+// required refuses the empty text, which an unset shell variable leaves behind.
+func (v Value) required() Value {
+	set := v.set
+	v.set = func(text string) (string, error) {
+		if text == "" {
+			return "", errors.New("expected a value")
+		}
+		return set(text)
+	}
+	return v
+}
 
 // valueOf returns a Value that only validates and normalises. The result reaches the server through
 // server.Config.Parameters rather than through a field.
@@ -150,10 +183,10 @@ type integer interface {
 
 func number[T integer](field *T, rules ...rule) Value {
 	return numeric(field, rules, "a whole number", func(text string) (T, bool) {
-		if n, err := strconv.ParseUint(text, 0, 64); err == nil { // an id may need all 64 bits
+		if n, err := strconv.ParseUint(text, 10, 64); err == nil { // an id may need all 64 bits
 			return T(n), uint64(T(n)) == n && T(n) >= 0
 		}
-		n, err := strconv.ParseInt(text, 0, 64)
+		n, err := strconv.ParseInt(text, 10, 64)
 		fits := int64(T(n)) == n && (T(n) < 0) == (n < 0)
 		return T(n), err == nil && fits
 	})

@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -74,4 +76,26 @@ func decodeSwitch(ctx *kong.DecodeContext, target reflect.Value) error {
 	on, err := settings.ParseSwitch(popSwitch(ctx.Scan))
 	target.SetBool(on)
 	return err
+}
+
+// decodeDecimal reads a whole number. kong would read 010 as 8, and the archive pads log indexes with zeros.
+func decodeDecimal(ctx *kong.DecodeContext, target reflect.Value) error {
+	var text string
+	err := ctx.Scan.PopValueInto("number", &text)
+	if err != nil {
+		return err
+	}
+	if target.CanInt() {
+		var n int64
+		n, err = strconv.ParseInt(text, 10, target.Type().Bits())
+		target.SetInt(n)
+	} else {
+		var n uint64
+		n, err = strconv.ParseUint(text, 10, target.Type().Bits())
+		target.SetUint(n)
+	}
+	if err != nil {
+		return fmt.Errorf("expected a whole number, not %q", text)
+	}
+	return nil
 }

@@ -67,6 +67,9 @@ func newParser(c *cli, env *osenv.Env, built build, args ...string) *kong.Kong {
 		kong.Exit(env.Exit),
 		kong.DefaultEnvars("REDOUBT"),
 		kong.TypeMapper(reflect.TypeFor[bool](), kong.MapperFunc(decodeSwitch)),
+		kong.KindMapper(reflect.Int, kong.MapperFunc(decodeDecimal)),
+		kong.KindMapper(reflect.Uint32, kong.MapperFunc(decodeDecimal)),
+		kong.KindMapper(reflect.Uint64, kong.MapperFunc(decodeDecimal)),
 		kong.BindSingletonProvider(func() context.Context { return console.UntilSignal(env) }))
 	if err != nil {
 		panic(err) // the definition above is wrong

@@ -30,6 +30,8 @@ type Login struct {
 	PasswordFile string // its first line is the password; overrides Password
 }
 
+var errNotFirstLine = errors.New("the first line must be the password, not a comment or an empty line")
+
 // ReadPassword returns the password, "" if there is none.
 func (c Login) ReadPassword() (string, error) {
 	if c.PasswordFile == "" {
@@ -39,8 +41,13 @@ func (c Login) ReadPassword() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("--password-file: %w", err)
 	}
-	line, _, _ := strings.Cut(string(text), "\n")
-	return strings.TrimSuffix(line, "\r"), nil
+	line, rest, _ := strings.Cut(strings.TrimPrefix(string(text), "\ufeff"), "\n")
+	line = strings.TrimSuffix(line, "\r")
+	// A rollout would make a comment the cluster's password. Alone in its file, such a line is a password.
+	if isRemark := line == "" || line[0] == '#'; isRemark && strings.TrimSpace(rest) != "" {
+		return "", fmt.Errorf("--password-file: %w", errNotFirstLine)
+	}
+	return line, nil
 }
 
 // Target says where and how a tool connects.

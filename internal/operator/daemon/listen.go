@@ -53,10 +53,26 @@ func checkListeners(s *settings.Node) (err error) {
 	if s.Server.Listen == "" && s.Server.TLS.Listen == "" && s.Redis == nil { // Redis may have only a Unix socket
 		return errors.New("--listen is empty and there is no --tls-listen: clients need one of them")
 	}
+	for name, addr := range map[string]string{"--http-listen": s.HTTPListen, "--plain-listen": s.PlainListen} {
+		if addr != "" && !isHostPort(addr) {
+			return fmt.Errorf("%s: %q is not host:port", name, addr)
+		}
+	}
+	for _, host := range s.ListenAlso {
+		if _, _, err := net.SplitHostPort(host); err == nil {
+			return fmt.Errorf("--listen-also: %q is not a host: it gets the ports of --listen and --tls-listen", host)
+		}
+	}
 	if s.Server.UnixSocket != "" {
 		_, err = parseSocketMode(s.Server.UnixSocketPerm)
 	}
 	return err
+}
+
+func isHostPort(addr string) bool {
+	_, port, err := net.SplitHostPort(addr)
+	_, portErr := net.LookupPort("tcp", port) // it may be the name of a service
+	return err == nil && port != "" && portErr == nil
 }
 
 // listen opens the listeners for clients. The TLS listener is a plain TCP listener until prepare wraps it.
