@@ -19,6 +19,7 @@ COPY LICENSE NOTICE THIRD-PARTY.txt /usr/share/doc/redoubt/
 # A new named volume takes its owner from the directory that it covers.
 COPY --from=build --chown=65532:65532 /out/data /data
 COPY --from=build --chown=65532:65532 /out/data /archive
+COPY --from=build --chown=65532:65532 /out/data /secret
 # "redoubt backup verify" and "redoubt archive verify" unpack a state here.
 COPY --from=build --chown=65532:65532 /out/tmp /tmp
 USER 65532:65532

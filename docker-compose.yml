@@ -10,6 +10,7 @@ x-node: &node
   stop_grace_period: "${STOP_GRACE_PERIOD:-30s}"
   environment: # an older image ignores variables that it does not know, whereas it would refuse such flags
     REDOUBT_ARCHIVE: "${REDOUBT_ARCHIVE-/archive}"
+    REDOUBT_AUTO_SECRET_FILE: /secret/cluster-secret
     REDOUBT_INSTALLATION: "${COMPOSE_PROJECT_NAME:-redoubt}" # Compose 1 does not set this variable by itself
     REDOUBT_SECRET_ROLLOVER: "${REDOUBT_SECRET_ROLLOVER:-true}"
     REDOUBT_SELF_HEAL: "${REDOUBT_SELF_HEAL:-true}"
@@ -144,6 +145,8 @@ x-node: &node
     REDOUBT_UNIXSOCKET:
     REDOUBT_UNIXSOCKETPERM:
 
+# The first node to start generates the cluster secret here, unless REDOUBT_CLUSTER_SECRET is set.
+x-secret: &secret "secret:/secret"
 # A directory of this machine with certificates, an ACL file or a settings file. The default is an empty volume.
 x-files: &files "${REDOUBT_FILES:-no-files}:/etc/redoubt:ro"
 # The private key of an encrypted archive has the same absolute path in the containers as on this machine.
@@ -162,7 +165,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${NODE1_PORT:-6379}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SENTINEL1_PORT:-26379}:26379"
-    volumes: ["node1:/data", "archive:/archive", *files, *identity]
+    volumes: ["node1:/data", "archive:/archive", *secret, *files, *identity]
   node2:
     <<: *node
     command:
@@ -173,7 +176,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${NODE2_PORT:-6380}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SENTINEL2_PORT:-26380}:26379"
-    volumes: ["node2:/data", "archive:/archive", *files, *identity]
+    volumes: ["node2:/data", "archive:/archive", *secret, *files, *identity]
   node3:
     <<: *node
     command:
@@ -184,7 +187,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${NODE3_PORT:-6381}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SENTINEL3_PORT:-26381}:26379"
-    volumes: ["node3:/data", "archive:/archive", *files, *identity]
+    volumes: ["node3:/data", "archive:/archive", *secret, *files, *identity]
   node4:
     <<: *node
     profiles: [1x4, 1x5, 2x4, 2x5, 3x4, 3x5, join]
@@ -195,7 +198,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${NODE4_PORT:-6382}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SENTINEL4_PORT:-26382}:26379"
-    volumes: ["node4:/data", "archive:/archive", *files, *identity]
+    volumes: ["node4:/data", "archive:/archive", *secret, *files, *identity]
   node5:
     <<: *node
     profiles: [1x5, 2x5, 3x5]
@@ -206,7 +209,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${NODE5_PORT:-6386}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SENTINEL5_PORT:-26386}:26379"
-    volumes: ["node5:/data", "archive:/archive", *files, *identity]
+    volumes: ["node5:/data", "archive:/archive", *secret, *files, *identity]
   shard2-node1:
     <<: *node
     profiles: [2x3, 2x4, 2x5, 3x3, 3x4, 3x5, shards]
@@ -220,7 +223,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_NODE1_PORT:-6383}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_SENTINEL1_PORT:-26383}:26379"
-    volumes: ["shard2-node1:/data", "archive:/archive", *files, *identity]
+    volumes: ["shard2-node1:/data", "archive:/archive", *secret, *files, *identity]
   shard2-node2:
     <<: *node
     profiles: [2x3, 2x4, 2x5, 3x3, 3x4, 3x5, shards]
@@ -234,7 +237,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_NODE2_PORT:-6384}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_SENTINEL2_PORT:-26384}:26379"
-    volumes: ["shard2-node2:/data", "archive:/archive", *files, *identity]
+    volumes: ["shard2-node2:/data", "archive:/archive", *secret, *files, *identity]
   shard2-node3:
     <<: *node
     profiles: [2x3, 2x4, 2x5, 3x3, 3x4, 3x5, shards]
@@ -248,7 +251,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_NODE3_PORT:-6385}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_SENTINEL3_PORT:-26385}:26379"
-    volumes: ["shard2-node3:/data", "archive:/archive", *files, *identity]
+    volumes: ["shard2-node3:/data", "archive:/archive", *secret, *files, *identity]
   shard2-node4:
     <<: *node
     profiles: [2x4, 2x5, 3x4, 3x5]
@@ -261,7 +264,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_NODE4_PORT:-6387}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_SENTINEL4_PORT:-26387}:26379"
-    volumes: ["shard2-node4:/data", "archive:/archive", *files, *identity]
+    volumes: ["shard2-node4:/data", "archive:/archive", *secret, *files, *identity]
   shard2-node5:
     <<: *node
     profiles: [2x5, 3x5]
@@ -274,7 +277,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_NODE5_PORT:-6388}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_SENTINEL5_PORT:-26388}:26379"
-    volumes: ["shard2-node5:/data", "archive:/archive", *files, *identity]
+    volumes: ["shard2-node5:/data", "archive:/archive", *secret, *files, *identity]
   shard3-node1:
     <<: *node
     profiles: [3x3, 3x4, 3x5]
@@ -288,7 +291,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD3_NODE1_PORT:-6389}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD3_SENTINEL1_PORT:-26389}:26379"
-    volumes: ["shard3-node1:/data", "archive:/archive", *files, *identity]
+    volumes: ["shard3-node1:/data", "archive:/archive", *secret, *files, *identity]
   shard3-node2:
     <<: *node
     profiles: [3x3, 3x4, 3x5]
@@ -302,7 +305,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD3_NODE2_PORT:-6390}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD3_SENTINEL2_PORT:-26390}:26379"
-    volumes: ["shard3-node2:/data", "archive:/archive", *files, *identity]
+    volumes: ["shard3-node2:/data", "archive:/archive", *secret, *files, *identity]
   shard3-node3:
     <<: *node
     profiles: [3x3, 3x4, 3x5]
@@ -316,7 +319,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD3_NODE3_PORT:-6391}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD3_SENTINEL3_PORT:-26391}:26379"
-    volumes: ["shard3-node3:/data", "archive:/archive", *files, *identity]
+    volumes: ["shard3-node3:/data", "archive:/archive", *secret, *files, *identity]
   shard3-node4:
     <<: *node
     profiles: [3x4, 3x5]
@@ -329,7 +332,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD3_NODE4_PORT:-6392}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD3_SENTINEL4_PORT:-26392}:26379"
-    volumes: ["shard3-node4:/data", "archive:/archive", *files, *identity]
+    volumes: ["shard3-node4:/data", "archive:/archive", *secret, *files, *identity]
   shard3-node5:
     <<: *node
     profiles: [3x5]
@@ -342,7 +345,7 @@ services:
     ports:
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD3_NODE5_PORT:-6393}:6379"
       - "${REDOUBT_HOST:-127.0.0.1}:${SHARD3_SENTINEL5_PORT:-26393}:26379"
-    volumes: ["shard3-node5:/data", "archive:/archive", *files, *identity]
+    volumes: ["shard3-node5:/data", "archive:/archive", *secret, *files, *identity]
 
   # Takes the cluster to the size in COMPOSE_PROFILES, and exits. Without a size it does not run, so nothing is removed.
   rollout:
@@ -352,14 +355,14 @@ services:
     restart: "no"
     healthcheck: {disable: true}
     command: [rollout, apply, --compose, "--profiles=${COMPOSE_PROFILES:-}"]
-    volumes: [*files]
+    volumes: [*secret, *files]
   # A single node outside the cluster, which serves a restored state: see docs/guides/make-a-copy.md.
   copy:
     <<: *node
     profiles: [copy]
     restart: "no"
     command: [--archive=, --archive-new-line=false, --restore-to=, --raft-advertise=copy:16379]
-    volumes: ["copy:/data", "archive:/archive:ro", *files, *identity]
+    volumes: ["copy:/data", "archive:/archive:ro", *secret, *files, *identity]
 
 volumes:
   archive:
@@ -370,6 +373,7 @@ volumes:
   node3:
   node4:
   node5:
+  secret:
   shard2-node1:
   shard2-node2:
   shard2-node3:

@@ -67,6 +67,9 @@ func (s Internal) Offers() []*Secrets {
 	return offers
 }
 
+// HasSecret reports whether there is any secret that another node could prove.
+func (s Internal) HasSecret() bool { return len(s.load().provable()) > 0 }
+
 // IsFirst reports whether keys derive from the first secret. keys is nil if no proof was given.
 func (s Internal) IsFirst(keys *Keys) bool {
 	if keys == nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,11 @@ const (
 	noSecret = "none"
 )
 
+// remark matches a line with a comment, or the boundary of a PEM block. Others can guess such a line, so it must not be
+// a secret. Skipping it would silently change which secret comes first. The bytes before it are those of UTF-16 and of
+// byte-order marks.
+var remark = regexp.MustCompile(`^[\x00\x{feff}\x{fffd}]{0,3}(#|//\s|;\s|-----)|\s#`)
+
 // Secrets holds the secrets of a cluster. This node proves that it knows the first one, and accepts a proof of any of
 // them. The methods may be called concurrently.
 type Secrets struct {
@@ -37,7 +43,8 @@ type secrets struct {
 	former []string // see rollover.go
 }
 
-// LoadSecrets reads a file with one secret per line, and optionally the line none. Reload reads it again.
+// LoadSecrets reads a file with one secret per line. The line none admits nodes without a secret, and may be the only
+// one. Comments are refused. Reload reads the file again.
 func LoadSecrets(file string, log *zap.Logger) (*Secrets, error) {
 	s := &Secrets{source: newSource(log, file)}
 	_, err := s.source.load(s.take)
@@ -69,6 +76,8 @@ func (s *Secrets) take(texts [][]byte) error {
 		case len(line) == 0:
 		case string(line) == noSecret:
 			now.none = true
+		case remark.Match(line):
+			return errors.New("a line has a comment or a PEM boundary, which would count as a secret: remove it")
 		case len(line) < secretMin:
 			return fmt.Errorf("a line has fewer than %d bytes: use random text, "+
 				"for example from openssl rand -hex 32", secretMin)
@@ -77,7 +86,7 @@ func (s *Secrets) take(texts [][]byte) error {
 		}
 	}
 	switch {
-	case len(now.keys) == 0:
+	case len(now.keys) == 0 && !now.none:
 		return errors.New("there is none: a secret is a line of random text, " +
 			"for example from openssl rand -hex 32")
 	case len(now.keys) > secretsMax:
@@ -100,7 +109,7 @@ func (s *Secrets) Optional() bool {
 }
 
 // Keys returns the keys with which this node proves its secret in an exchange.
-func (s *Secrets) Keys(exchange Exchange) *Keys { return derive(s.current.Load().keys[0], exchange) }
+func (s *Secrets) Keys(exchange Exchange) *Keys { return derive(s.load().first(), exchange) }
 
 // Check returns the keys for the secret that matches the opener's proof, or nil if none does.
 func (s *Secrets) Check(exchange Exchange, proof []byte) *Keys {

@@ -34,8 +34,12 @@ func parse(t *testing.T, text string) *wire.Secrets {
 
 func TestSecretsAreRead(t *testing.T) {
 	for text, want := range map[string]string{
-		"": "there is none", "none\n": "there is none", "short": "fewer than 16 bytes",
-		strings.Repeat(secretA+"\n", 9): "more than 8", secretA + "\nshort\n": "fewer than 16 bytes",
+		"": "there is none", "short": "fewer than 16 bytes",
+		"# not short, and private\n" + secretA: "comment", secretA + "\n  #" + secretB: "comment",
+		secretA + " # short note": "comment", "\ufeff# saved by an editor\n" + secretA: "comment",
+		"\xff\xfe#" + strings.Repeat("\x00a", 16): "comment", "// the secret of the cluster": "comment",
+		"-----BEGIN PRIVATE KEY-----\n" + secretA: "PEM",
+		strings.Repeat(secretA+"\n", 9):           "more than 8", secretA + "\nshort\n": "fewer than 16 bytes",
 	} {
 		if _, err := wire.ParseSecrets(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", text, err)
@@ -46,7 +50,10 @@ func TestSecretsAreRead(t *testing.T) {
 	if s := parse(t, "  "+secretA+" \r\n\nnone\n"); !s.Optional() {
 		t.Error("the line none is ignored")
 	}
-	if parse(t, secretA).Optional() {
+	if s := parse(t, "none\n"); !s.Optional() || s.Internal().HasSecret() {
+		t.Error("none alone counts as a secret")
+	}
+	if parse(t, "//"+secretA+"#").Optional() {
 		t.Error("nodes without a proof are admitted without the line none")
 	}
 }

@@ -101,7 +101,7 @@ type Config struct {
 	Logger     *zap.Logger
 	Options
 
-	listenLate bool // RaftListen is the default or that of redis-server, which a single node does not open
+	listenLate bool // a node without peers does not open RaftListen: see lateListener
 
 	shortOfSpace bool   // see datadir.Options
 	existing     bool   // see datadir.Options
@@ -124,6 +124,11 @@ type Options struct {
 	// LoadRedis is set if the node runs as redis-server. It is called when the node has decided to bootstrap a cluster,
 	// and may populate the data directory from Redis's files.
 	LoadRedis func(context.Context) error
+	// ListenLate keeps the Raft port closed while the node has no peers.
+	ListenLate bool
+	// ListenRefusal, if set, is why the Raft port must not open at all. A node with peers fails to start with this
+	// error, and a node without peers admits none.
+	ListenRefusal error
 }
 
 func (o Options) env() *osenv.Env { return cmp.Or(o.Env, osenv.System) }
@@ -191,7 +196,16 @@ func (c Config) forStart() (Config, error) {
 	if err != nil {
 		return c, err
 	}
+	if c.ListenRefusal != nil && c.knowsPeers() {
+		return c, c.ListenRefusal
+	}
 	return c, c.checkVolume()
+}
+
+// knowsPeers reports whether the settings or the data directory name other nodes.
+func (c Config) knowsPeers() bool {
+	joinsShards := c.Shards != nil && len(c.Shards.ShardOf) > 0
+	return len(c.Cluster) > 1 || len(c.Join) > 0 || joinsShards || datadir.IdentityIn(c.DataDir).HasPeers()
 }
 
 func (c Config) onlyJoins() bool { return len(c.Join) > 0 && !c.Founder() }
@@ -235,7 +249,8 @@ func (c Config) withDefaults() (Config, error) {
 		def(&c.RaftListen, c.RaftListener.Addr().String())
 	}
 	def(&c.RaftListen, c.Cluster[c.ID])
-	c.listenLate = c.listenLate || c.RaftListener == nil && (c.RaftListen == "" || c.replacesRedis())
+	staysClosed := c.RaftListen == "" || c.replacesRedis() || c.ListenLate || c.ListenRefusal != nil
+	c.listenLate = c.listenLate || c.RaftListener == nil && staysClosed
 	def(&c.RaftListen, defaultRaftListen.String())
 	def(&c.RaftAdvertise, c.Cluster[c.ID])
 	def(&c.RaftAdvertise, c.RaftListen)

@@ -1,11 +1,14 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
 	"strconv"
 	"sync"
+
+	"go.uber.org/zap"
 
 	"redoubt/internal/system/network"
 	"redoubt/internal/system/predecessor"
@@ -44,12 +47,11 @@ func listenTCP(cfg Config) (raftnode.Transport, error) {
 
 // listen opens the transport, and updates cfg with the listener and with the port that the system has chosen, if any.
 func listen(p platform, cfg *Config, hasPeers bool) (raftnode.Transport, error) {
+	if hasPeers && cfg.ListenRefusal != nil {
+		return nil, cfg.ListenRefusal
+	}
 	if cfg.listenLate && !hasPeers {
-		addr, err := netip.ParseAddrPort(cfg.RaftListen)
-		if err != nil {
-			return nil, err
-		}
-		cfg.RaftListener = newLateListener(cfg.env().Network, *net.TCPAddrFromAddrPort(addr))
+		cfg.RaftListener = newLateListener(*cfg)
 	}
 	peers, err := p.listen(*cfg)
 	if tcp, ok := peers.(*transport.TCP); ok {
@@ -68,30 +70,60 @@ func hasFixedAddress(peers raftnode.Transport, cfg *Config) bool {
 	return tcp && !late && err == nil && port != "0"
 }
 
-// lateListener defers binding its port until a second member is about to be added. A single node thus uses no port, so
-// several applications on one machine can each embed one.
+// listenForShards opens the Raft port if there are other shards. Only the state knows of them.
+func (n *Node) listenForShards() error {
+	if view := n.link.View(); view == nil || len(view.Map.Shards) < 2 {
+		return nil
+	}
+	return n.raft.members.listen()
+}
+
+// watchForShards calls listenForShards whenever the shards change, for example through a repair.
+func (n *Node) watchForShards(ctx context.Context) {
+	for n.raft.members.late != nil {
+		changed := n.link.Changed()
+		if err := n.listenForShards(); err != nil {
+			n.cfg.Logger.Error("the other shards cannot reach this node", zap.Error(err))
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// lateListener defers binding its port until a second member or shard is about to be added. A single node thus exposes
+// no port, and several applications on one machine can each embed one.
 type lateListener struct {
-	via   network.Network
-	addr  net.TCPAddr
-	ready chan struct{} // closed by open or Close
+	via     network.Network
+	addr    string
+	refusal error         // see Options.ListenRefusal
+	ready   chan struct{} // closed by open or Close
 
 	mu     sync.Mutex
 	ln     net.Listener // nil: not open yet
 	closed bool
 }
 
-func newLateListener(via network.Network, addr net.TCPAddr) *lateListener {
-	return &lateListener{via: via, addr: addr, ready: make(chan struct{})}
+func newLateListener(cfg Config) *lateListener {
+	return &lateListener{
+		via:     cfg.env().Network,
+		addr:    cfg.RaftListen,
+		refusal: cfg.ListenRefusal,
+		ready:   make(chan struct{}),
+	}
 }
 
 // open binds the port. It is idempotent.
 func (l *lateListener) open() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.ln != nil || l.closed {
-		return nil
+	if l.ln != nil || l.closed || l.refusal != nil {
+		return l.refusal
 	}
-	ln, err := l.via.Listen("tcp", l.addr.String())
+	ln, err := l.via.Listen("tcp", l.addr)
 	if err != nil {
 		return fmt.Errorf("this node can't listen for other nodes, set Config.RaftListen: %w", err)
 	}
@@ -128,4 +160,7 @@ func (l *lateListener) Close() error {
 }
 
 // Addr implements net.Listener.
-func (l *lateListener) Addr() net.Addr { return &l.addr }
+func (l *lateListener) Addr() net.Addr {
+	addr, _ := netip.ParseAddrPort(l.addr) // a name has no address until the port is bound
+	return net.TCPAddrFromAddrPort(addr)
+}

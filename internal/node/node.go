@@ -141,7 +141,10 @@ func (n *Node) Load() error {
 			tasks = append(tasks, n.repairer.Run)
 			tasks = append(tasks, n.startShardKeeper()...)
 			n.link.Start(n.life.ctx)
-			tasks = append(tasks, n.link.Run)
+			if err := n.listenForShards(); err != nil {
+				return nil, err
+			}
+			tasks = append(tasks, n.link.Run, n.watchForShards)
 		}
 		return append(tasks, n.healingTasks()...), nil
 	})
@@ -235,7 +238,7 @@ func (n *Node) Raft(ctx context.Context, args [][]byte) resp.Reply {
 func (n *Node) Table() *command.Table { return n.table }
 
 // HasSecret reports whether the cluster has a secret that joining nodes must prove.
-func (n *Node) HasSecret() bool { return n.cfg.Secrets != nil }
+func (n *Node) HasSecret() bool { return n.cfg.Secrets.Internal().HasSecret() }
 
 // Version returns the cluster version, which determines how the state machine executes commands.
 func (n *Node) Version() uint32 { return n.state.Version() }

@@ -82,7 +82,7 @@ func (c *memberCommands) change(op raftnode.Op, m raftnode.Member) error {
 	return err
 }
 
-// listen makes sure that a new member can connect to this node.
+// listen makes sure that a new member or shard can connect to this node.
 func (c *memberCommands) listen() error {
 	if c.late == nil {
 		return nil
@@ -158,6 +158,9 @@ func (c *memberCommands) joinCommand(args [][]byte) resp.Reply {
 		return join.Answer(keys, nil)
 	}
 	if strings.HasSuffix(string(args[3]), join.ShardSuffix) {
+		if err := c.listen(); err != nil {
+			return okOr(err)
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), c.timeout)
 		defer cancel()
 		encoded, refusal := admitShard(ctx, c.link, args)

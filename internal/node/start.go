@@ -77,7 +77,7 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 	if !s.needsAnswers() {
 		return nil
 	}
-	s.cfg.RaftListener = newLateListener(s.cfg.env().Network, defaultRaftListen)
+	s.cfg.RaftListener = newLateListener(s.cfg)
 	peers, err := listenTCP(s.cfg)
 	if err != nil {
 		return err

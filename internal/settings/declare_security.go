@@ -128,7 +128,16 @@ func (n *Node) tlsSettings() []Setting {
 			Value:       path(&n.ClusterSecretFile),
 			Placeholder: "FILE",
 			Help:        "File of cluster secrets, one per line. A node uses the first, and accepts all.",
-			More:        "Alternatively, set `REDOUBT_CLUSTER_SECRET`.",
+			More:        "Alternatively, set `REDOUBT_CLUSTER_SECRET`. See [the Raft port](../concepts/security.md#the-raft-port).",
+		},
+		{
+			Name:        "auto-secret-file",
+			Value:       path(&n.autoSecretFile),
+			Placeholder: "FILE",
+			PerNode:     true,
+			Help: "Cluster secret file that all nodes share, and that is generated if it is missing. Only used " +
+				"without another secret.",
+			More: "The Compose file sets it.",
 		},
 		{
 			Name:  "secret-rollover",

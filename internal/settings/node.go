@@ -59,6 +59,7 @@ type Node struct {
 	overwriteTo     string
 	restoreTo       string
 	restoreKeyFiles []string
+	autoSecretFile  string
 	peerFiles       wire.Files
 	clientTLS       client.TLS
 

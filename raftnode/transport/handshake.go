@@ -150,7 +150,7 @@ func (t *TCP) readOpening(s *stream, first *opening) error {
 	secrets := t.protect.Secrets
 	from := first.Hello.From
 	switch {
-	case secrets == nil:
+	case !secrets.Internal().HasSecret():
 		return nil
 	case len(first.Nonce) != wire.NonceBytes && secrets.Optional():
 		return nil

@@ -53,7 +53,7 @@ auth:
   existingSecret: "" # default: the name of the StatefulSet
   existingClusterSecret: "" # a separate Secret for the cluster secret
   passwordKey: password
-  clusterSecretKey: cluster-secret # "" installs without one: only the network policy and tls.peers then protect Raft
+  clusterSecretKey: cluster-secret # "" opts out: only the network policy and tls.peers then protect Raft
   password: "" # if this and clusterSecret are set, the chart creates the Secret, and adds a key "url"; quote a number that starts with 0
   clusterSecret: "" # such as the output of "openssl rand -hex 32"
 

@@ -412,9 +412,10 @@ func (d *Dir) RecordPieces() error {
 }
 
 // HasPeers reports whether the cluster has other members, or was bootstrapped with other members.
-func (d *Dir) HasPeers() bool { return d.id.hasPeers() }
+func (d *Dir) HasPeers() bool { return d.id.HasPeers() }
 
-func (id Identity) hasPeers() bool {
+// HasPeers is Dir.HasPeers for a directory that is not open.
+func (id Identity) HasPeers() bool {
 	founders, err := ParseCluster(id.Cluster)
 	return id.Others || err == nil && len(founders) > 1
 }

@@ -18,7 +18,7 @@ type Quarantine struct {
 }
 
 // RestoredAlone reports whether the directory was restored or recovered, and is its cluster's only member.
-func (id Identity) RestoredAlone() bool { return id.Restored && !id.hasPeers() }
+func (id Identity) RestoredAlone() bool { return id.Restored && !id.HasPeers() }
 
 // RestoredJointly reports whether the directory was restored as one of several voters, and has yet to apply the first
 // announcement of a member. Such a node needs other initial members that were restored to the same state.

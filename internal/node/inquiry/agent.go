@@ -48,7 +48,7 @@ func NewAgent(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Agent 
 	d := NewAsker(peers)
 	d.clock = clock.Steady()
 	d.gate = join.NewGate(secrets, d.clock)
-	d.hasSecret = secrets != nil
+	d.hasSecret = secrets.Internal().HasSecret()
 	d.Set(first)
 	peers.Internal().SetReception(func() ([]byte, error) { return d.Answer().Encode() }, d.noteCaller)
 	return d

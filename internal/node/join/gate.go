@@ -49,7 +49,7 @@ func NewGate(secrets *wire.Secrets, clock func() time.Duration) *Gate {
 // Challenge answers RAFT CHALLENGE.
 func (g *Gate) Challenge(nonce []byte) resp.Reply {
 	switch {
-	case g.secrets == nil:
+	case !g.secrets.Internal().HasSecret():
 		return errNoSecret
 	case len(nonce) != nonceHex:
 		return errNonce
@@ -109,11 +109,11 @@ func (g *Gate) CheckProof(request [][]byte) (*wire.Keys, resp.Reply) {
 	secrets := g.secrets
 	proven := len(request) > joinArgs
 	switch {
-	case !proven && (secrets == nil || secrets.Optional()):
+	case !proven && secrets.Optional():
 		return nil, resp.Reply{}
 	case !proven:
 		return nil, errNoProof
-	case secrets == nil:
+	case !secrets.Internal().HasSecret():
 		return nil, errNoSecret
 	}
 	last := len(request) - 1

@@ -12,12 +12,14 @@ how to set up a cluster.
 	"serve": `Start a single node:
   redoubt --listen 127.0.0.1:6379 --data-dir /var/lib/redoubt
 
-Start the first node of a new three-node cluster (use the same --cluster on the others):
+Start the first node of a new three-node cluster (same --cluster and secret on the others):
   redoubt --id 1 --listen 10.0.0.1:6379 --data-dir /var/lib/redoubt \
+    --cluster-secret-file /etc/redoubt/secret \
     --cluster 1=10.0.0.1:16379,2=10.0.0.2:16379,3=10.0.0.3:16379
 
 Add a node to a running cluster:
-  redoubt --listen 10.0.0.4:6379 --data-dir /var/lib/redoubt --join 10.0.0.1:6379
+  redoubt --listen 10.0.0.4:6379 --data-dir /var/lib/redoubt --join 10.0.0.1:6379 \
+    --cluster-secret-file /etc/redoubt/secret
 
 Every setting can also be given as an environment variable (REDOUBT_LOG_LEVEL) or in the
 --config file (log-level debug). See "redoubt help settings".
@@ -100,14 +102,17 @@ Start the initial nodes with the same --cluster, which lists the id and the Raft
 every node. --id selects a node's own entry. A cluster of three nodes tolerates one failed
 node, and a cluster of five tolerates two. After the first start, the cluster's own member
 list is authoritative, and the addresses in --cluster only help a node find the others.
+All nodes need the same secret, such as the output of "openssl rand -hex 32".
 
   redoubt --id 1 --listen 10.0.0.1:6379 --data-dir /var/lib/redoubt \
+    --cluster-secret-file /etc/redoubt/secret \
     --cluster 1=10.0.0.1:16379,2=10.0.0.2:16379,3=10.0.0.3:16379
 
 To add a node, start it with --join and any member's client address. It becomes a voter
 once it has caught up. To remove a node, send RAFT REMOVE to any member:
 
-  redoubt --listen 10.0.0.4:6379 --data-dir /var/lib/redoubt --join 10.0.0.1:6379
+  redoubt --listen 10.0.0.4:6379 --data-dir /var/lib/redoubt --join 10.0.0.1:6379 \
+    --cluster-secret-file /etc/redoubt/secret
   redis-cli -h 10.0.0.1 RAFT REMOVE 4
 
 With --self-heal, a node that loses its disk rejoins automatically. "redoubt status" shows

@@ -30,6 +30,7 @@ func configure(s *settings.Node, logger *zap.Logger) (cfg redoubt.Config, protec
 	if err != nil {
 		return cfg, protect, err
 	}
+	guardRaftPort(s, &cfg)
 	if err := configureShards(s, &cfg); err != nil {
 		return cfg, protect, err
 	}
@@ -37,7 +38,7 @@ func configure(s *settings.Node, logger *zap.Logger) (cfg redoubt.Config, protec
 	return cfg, protect, err
 }
 
-// Check checks the settings as a start would, and prints its warnings. It changes nothing.
+// Check checks the settings as a start would, and prints its warnings. It leaves the data directory alone.
 func Check(s *settings.Node) error {
 	plain := zapcore.NewConsoleEncoder(zapcore.EncoderConfig{
 		MessageKey: "message",

@@ -3,7 +3,6 @@ package daemon
 import (
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 
 	"redoubt"
@@ -23,7 +22,8 @@ func startLogin(s *settings.Node, cfg *redoubt.Config) error {
 	if err := joinLogin(s, cfg); err != nil {
 		return err
 	}
-	if cfg.JoinPassword == "" && cfg.JoinUser == "" && cfg.Secrets == nil && (heals || cfg.Founder()) {
+	hasLogin := cfg.JoinPassword != "" || cfg.JoinUser != "" || cfg.Secrets.Internal().HasSecret()
+	if !hasLogin && (heals || cfg.Founder()) {
 		cfg.JoinPassword = s.Server.RequirePass
 	}
 	return nil
@@ -52,7 +52,7 @@ func configureShards(s *settings.Node, cfg *redoubt.Config) error {
 	cfg.Shards = &link.Options{Sharding: s.Sharding || rule != nil, Spread: rule}
 	for _, addr := range s.ShardOf {
 		addr = strings.TrimSpace(addr)
-		if _, port, err := net.SplitHostPort(addr); err != nil || port == "" {
+		if !isHostPort(addr) {
 			return fmt.Errorf("--shard-of: %q is not host:port, the address for clients of a running node", addr)
 		}
 		cfg.Shards.ShardOf = append(cfg.Shards.ShardOf, addr)
@@ -69,9 +69,7 @@ func checkJoin(s *settings.Node, cfg *redoubt.Config) error {
 		return errors.New("--join and --id exclude each other: the cluster gives the id; leave --id out")
 	}
 	for _, addr := range cfg.Join {
-		_, port, err := net.SplitHostPort(addr)
-		_, portErr := net.LookupPort("tcp", port) // it may be the name of a service
-		if (err != nil || port == "" || portErr != nil) && !redoubt.HasData(s.Config.DataDir) {
+		if !isHostPort(addr) && !redoubt.HasData(s.Config.DataDir) {
 			return fmt.Errorf("--join: %q is not host:port, the address for clients of a running node", addr)
 		}
 	}

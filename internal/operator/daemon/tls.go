@@ -51,8 +51,8 @@ func loadProtection(s *settings.Node, cfg *redoubt.Config, log *zap.Logger) (p p
 		cfg.PeerCerts.Internal().UseForPeers()
 		p.reload = append(p.reload, cfg.PeerCerts)
 	}
-	cfg.Secrets, err = s.Secrets(log)
-	if s.ClusterSecretFile != "" {
+	cfg.Secrets, err = s.NodeSecrets(log)
+	if cfg.Secrets != nil {
 		p.reload = append(p.reload, cfg.Secrets)
 	}
 	return p, err

@@ -14,7 +14,19 @@ import (
 
 // Write atomically replaces a file with the contents of r. It uses a temporary file in the same directory, whose name
 // contains ".incomplete-".
-func Write(name string, mode fs.FileMode, r io.Reader) (err error) {
+func Write(name string, mode fs.FileMode, r io.Reader) error { return write(name, mode, r, os.Rename) }
+
+// Create is like Write, but fails with fs.ErrExist instead of replacing a file.
+func Create(name string, mode fs.FileMode, r io.Reader) error {
+	return write(name, mode, r, func(tmp, name string) error {
+		if err := os.Link(tmp, name); err != nil {
+			return err
+		}
+		return os.Remove(tmp)
+	})
+}
+
+func write(name string, mode fs.FileMode, r io.Reader, rename func(tmp, name string) error) (err error) {
 	dir := filepath.Dir(name)
 	tmp, err := os.CreateTemp(dir, filepath.Base(name)+".incomplete-*")
 	if err != nil {
@@ -32,7 +44,7 @@ func Write(name string, mode fs.FileMode, r io.Reader) (err error) {
 	if err = errors.Join(err, tmp.Close()); err != nil {
 		return err
 	}
-	if err := os.Rename(tmp.Name(), name); err != nil {
+	if err := rename(tmp.Name(), name); err != nil {
 		return err
 	}
 	return SyncDir(vfs.Default, dir)

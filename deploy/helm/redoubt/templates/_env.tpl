@@ -51,6 +51,10 @@
 {{- with .Values.auth.clusterSecretKey }}
 - {name: REDOUBT_CLUSTER_SECRET_FILE, value: /auth/{{ . }}} # a file follows the Secret without a restart
 - {name: REDOUBT_SECRET_ROLLOVER, value: "true"}
+{{- else }}
+{{- if not .Values.tls.peers.existingSecret }}
+- {name: REDOUBT_CLUSTER_SECRET, value: none}
+{{- end }}
 {{- end }}
 - {name: REDOUBT_SELF_HEAL, value: "true"}
 - {name: REDOUBT_STOP_WAIT, value: {{ int .Values.stopWaitSeconds }}s}
