@@ -128,7 +128,8 @@ func (n *Node) tlsSettings() []Setting {
 			Value:       path(&n.ClusterSecretFile),
 			Placeholder: "FILE",
 			Help:        "File of cluster secrets, one per line. A node uses the first, and accepts all.",
-			More:        "Alternatively, set `REDOUBT_CLUSTER_SECRET`. See [the Raft port](../concepts/security.md#the-raft-port).",
+			More: "Alternatively, set `REDOUBT_CLUSTER_SECRET`. " +
+				"See [the Raft port](../concepts/security.md#the-raft-port).",
 		},
 		{
 			Name:        "auto-secret-file",

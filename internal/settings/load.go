@@ -47,8 +47,8 @@ func (in Input) lookup(s Setting) (values []string, variable string) {
 // credentials are the settings that keep strangers out.
 var credentials = []string{"requirepass", "aclfile", "cluster-secret-file"}
 
-// ignores reports whether the value of a variable counts as unset. Templates leave variables empty, which must not erase
-// a credential of the settings file.
+// ignores reports whether the value of a variable counts as unset. Templates leave variables empty, which must not
+// erase a credential of the settings file.
 func (s Setting) ignores(value string) bool {
 	return value == "" && slices.Contains(credentials, s.Name)
 }

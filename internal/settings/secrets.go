@@ -62,8 +62,8 @@ func (n *Node) NodeSecrets(log *zap.Logger) (*wire.Secrets, error) {
 
 func newSecret() string { return rand.Text() + rand.Text() }
 
-// loadOrGenerate loads a secret file, which it first creates if it is missing. Of several nodes that start together, one
-// creates it and all read the same.
+// loadOrGenerate loads a secret file, which it first creates if it is missing. Of several nodes that start together,
+// one creates it and all read the same.
 func loadOrGenerate(file string, log *zap.Logger) (*wire.Secrets, error) {
 	if !exists(file) {
 		err := atomicfile.Create(file, 0o600, strings.NewReader(newSecret()+"\n"))

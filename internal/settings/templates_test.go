@@ -47,7 +47,8 @@ func TestLeftoversInPathsAreRefused(t *testing.T) {
 	}
 	for _, name := range []string{"data-dir", "archive", "aclfile", "unixsocket"} {
 		for _, value := range []string{
-			`"/data"`, "'data'", "~/data", "data ", "data\r", " data", "data # note", "$HOME/data", "a/${POD}/b", "{{ .Dir }}",
+			`"/data"`, "'data'", "~/data", "data ", "data\r", " data", "data # note",
+			"$HOME/data", "a/${POD}/b", "{{ .Dir }}",
 		} {
 			if load(name, value) == nil {
 				t.Errorf("--%s=%q is accepted", name, value)
