@@ -41,6 +41,14 @@ func TestSuggestions(t *testing.T) {
 		FT.SUGLEN s:1 => -WRONGTYPE Operation against a key holding the wrong kind of value`)
 }
 
+func TestLongSuggestions(t *testing.T) {
+	const refused = " 1 => -ERR the suggestion is longer than 255 characters or 512 bytes\n"
+	newShop(t).expectSearch("FT.SUGADD d " + strings.Repeat("a", 256) + refused +
+		"FT.SUGADD d " + strings.Repeat("€", 171) + refused +
+		"EXISTS d => :0\n" +
+		"FT.SUGADD d " + strings.Repeat("é", 255) + " 1 => :1")
+}
+
 func TestUnsupportedSearchCommands(t *testing.T) {
 	table := newMachine(t).table
 	for name := range unsupportedSearch {

@@ -61,6 +61,10 @@ func cmdAddSuggestion(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if d == nil {
 		return errWrongType
 	}
+	// Redis ignores such a text, so a server that the cluster follows may send one.
+	if suggesttype.IsTooLong(args[2]) && tx.Version() >= gate.NamedLimits && !tx.Replays() {
+		return resp.NewError(suggesttype.ErrTooLong.Error())
+	}
 	if !isNumber || !d.Add(s, increment) {
 		return errorf("invalid score")
 	}

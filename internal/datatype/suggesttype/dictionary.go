@@ -15,6 +15,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"iter"
 	"math"
 	"strings"
@@ -31,6 +32,9 @@ const Kind datatype.Kind = 11
 // The limits of the text of a suggestion, as in Redis.
 const textBytesMax, textRunesMax = 512, 255
 
+// ErrTooLong is the reply for a text that IsTooLong.
+var ErrTooLong = fmt.Errorf("ERR the suggestion is longer than %d characters or %d bytes", textRunesMax, textBytesMax)
+
 // Suggestion is an entry of a dictionary.
 type Suggestion struct {
 	Text    string
@@ -41,11 +45,17 @@ type Suggestion struct {
 // TextOf returns the text that a dictionary stores for an argument, or "" if it stores none. As in Redis, a text ends
 // at a zero byte.
 func TextOf(argument []byte) string {
-	s, _, _ := bytes.Cut(argument, []byte{0})
-	if len(argument) > textBytesMax || utf8.RuneCount(s) > textRunesMax {
+	if IsTooLong(argument) {
 		return ""
 	}
+	s, _, _ := bytes.Cut(argument, []byte{0})
 	return string(s)
+}
+
+// IsTooLong reports whether an argument exceeds the limits of a text.
+func IsTooLong(argument []byte) bool {
+	s, _, _ := bytes.Cut(argument, []byte{0})
+	return len(argument) > textBytesMax || utf8.RuneCount(s) > textRunesMax
 }
 
 // fold removes the differences of case. As in Redis, each character remains one, so ß becomes a single s.
