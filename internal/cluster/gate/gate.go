@@ -306,9 +306,11 @@ const (
 	// ShortKeys limits the names of new keys to 1 MB, and rejects writes to stored keys with far longer names.
 	ShortKeys = Next
 
-	// NamedLimits states the limit in the errors for too much work and too much padding.
+	// NamedLimits states the limit in the errors for too much work and too much padding, and rejects a suggestion
+	// that is too long instead of ignoring it.
 	NamedLimits = Next
 
-	// RegexErrors rejects a regular expression in a JSONPath that cannot be evaluated as Redis evaluates it.
-	RegexErrors = Next
+	// UnicodePatterns gives regular expressions in a JSONPath the classes and word boundaries of Unicode, and rejects
+	// those whose syntax means something else to Redis.
+	UnicodePatterns = Next
 )

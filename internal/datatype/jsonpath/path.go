@@ -5,7 +5,7 @@
 //	text.go            scanning primitives for compact text
 //	walk.go            Walker, which evaluates paths within a cost budget
 //	filter.go          filter comparisons
-//	pattern.go         regular expressions in filters
+//	pattern.go         regular expressions in filters; unicode.go has their classes
 //
 // The dialect follows Redis 8.0 rather than RFC 9535: a filter applied to a value without children tests the value
 // itself, and a path inside a filter yields a value only if it matches exactly once.

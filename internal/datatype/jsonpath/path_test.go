@@ -9,9 +9,13 @@ import (
 	"testing"
 )
 
-type meter struct{ units int64 }
+type meter struct {
+	units   int64
+	version uint32
+}
 
 func (m *meter) AddCost(units int64) { m.units += units }
+func (m *meter) Version() uint32     { return m.version }
 
 const store = `{"a":1,"b":{"a":"x\"y","c":[1,2.5,"3",null,true,{"a":[]}]},"d e":[{"n":1,"s":"foo"},{"n":2,"s":"Bar","p":"^B"},{"n":3}]}`
 

@@ -7,9 +7,10 @@ import (
 	"iter"
 )
 
-// Meter counts the cost of a call, in units of about 100 ns.
+// Meter counts the cost of a call, in units of about 100 ns, and knows its cluster version.
 type Meter interface {
 	AddCost(units int64)
+	Version() uint32
 }
 
 // A memoryMeter is a Meter that also tracks the memory used by a path's matches.

@@ -23,7 +23,7 @@ type Document struct {
 	JSON []byte
 
 	limits limits
-	meter  datatype.Meter
+	meter  datatype.Store
 	until  int64 // the cost of the call at which indexing the document fails
 	err    error // of a path
 }
