@@ -57,6 +57,7 @@ type Effects struct {
 	Internal struct {
 		slots.Departure                     // which keys go with Left
 		Replicated      replication.Segment // zero if replicate-for was never set
+		LastMessage     uint64              // the last entry that may have messages, even unwanted ones, or 0
 	}
 }
 
@@ -169,6 +170,7 @@ func (tx *Txn) Notify(class EventClass, event string, key []byte) {
 			tx.chargeMessages(e.size())
 		}
 		tx.events.notify(e)
+		tx.events.effects.Internal.LastMessage = tx.entry.index
 	}
 }
 
@@ -363,7 +365,7 @@ func (l *eventLog) deliver() {
 	e := &l.effects
 	if l.observer != nil &&
 		(len(e.Changed) > 0 || len(e.Messages) > 0 || len(e.Waits) > 0 || e.Users != nil || e.Left != nil ||
-			e.Replaced != [Databases]bool{} || e.Internal.Replicated.Index != 0) {
+			e.Replaced != [Databases]bool{} || e.Internal.Replicated.Index != 0 || e.Internal.LastMessage != 0) {
 		l.observer.Applied(e)
 	}
 	if l.bytes >= publishBytes {
@@ -400,6 +402,7 @@ func (tx *Txn) publish(m Message) {
 	tx.chargeMessages(size)
 	m.Text = text
 	tx.events.publish(m, size)
+	tx.events.effects.Internal.LastMessage = tx.entry.index
 	isCache := tx.ks.Placement() != nil && !tx.Ownership().Internal.IsHome
 	if isCache && !m.Shard && tx.Version() >= gate.HomeChannels && tx.mayChange() {
 		tx.ks.Settings.Internal.LastMessage = tx.entry.index

@@ -145,6 +145,7 @@ func (a *applier) apply(entries []*pb.Entry, responses []*pb.Message) error {
 		if tight := a.disk.Throttle(a.life.ctx); tight {
 			limit = 1 // a few short entries may write more than is free
 		}
+		limit = a.broadcaster.receiver.limitBatch(entries[:limit])
 		ms, changed, err := a.batch.decode(entries[:limit], *a.peers.members())
 		if errors.Is(err, errRolledBack) {
 			return markCopy(a.log, a.peers.self, err.Error())
@@ -204,6 +205,7 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 	a.timeline.noteWrite(a.timeline.lastWriteOf(b.entries...))
 	// This releases waiting reads, so it comes after the state and the membership have been updated.
 	a.index.setApplied(last.Index)
+	a.broadcaster.receiver.noteApplied(last.Index)
 	if a.index.lag(0)+uint64(len(entries)) > roundEntries {
 		a.mail.wake.notify() // the next round may have waited for these entries
 	}

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"encoding/binary"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/internal/cluster/gate"
@@ -239,6 +240,7 @@ type broadcastReceiver struct {
 	links   *linkStates
 	leader  func() uint64
 	process func(id uint64) processID // see runs.current
+	awaited atomic.Uint64             // the lowest log index for which a frame is held, or 0
 
 	mu         sync.Mutex // guards the following, and is held while the handler is called
 	sources    map[uint64]*broadcastSource
@@ -275,6 +277,19 @@ type broadcastSource struct {
 	mayIgnoreUs   bool
 	receiptNext   uint64 // next, as of the last receipt
 	followUpIndex uint64 // the highest log index at which another receipt is scheduled
+
+	held      []receivedFrame // see order.go
+	heldBytes int
+}
+
+// receivedFrame is a decoded frameBroadcast or frameDelivery.
+type receivedFrame struct {
+	// header is nil if the sender's cluster version predates receipts, which can also happen while it replays its log.
+	header     *deliveryHeader
+	run, first uint64 // first is the number of the first message
+	messages   [][]byte
+	size       int
+	relayed    bool // it came through the leader
 }
 
 func (b *broadcastReceiver) isEnabled() bool { return b.handler != nil }
@@ -407,6 +422,10 @@ func (b *broadcastReceiver) reportSilence() {
 		if b.becameSilent(s, now) {
 			b.reportLoss(m.ID, !b.isAwaitedBy(s))
 		}
+		if s.silent { // its next keepalive shows the gap
+			s.held = nil
+			s.heldBytes = 0
+		}
 	}
 }
 
@@ -423,11 +442,7 @@ func (b *broadcastReceiver) reportLoss(from uint64, mayBeConfirmed bool) {
 	}
 }
 
-// deliver passes a frame's new messages to the handler. relayed is set if the frame came through the leader. header is
-// nil if the sender's cluster version predates receipts, which can also happen while it replays its log.
-//
-// Frames may arrive twice and out of order: a detour duplicates them, and those from a broken connection may follow
-// those from its replacement.
+// deliver handles a frame that has just arrived.
 func (b *broadcastReceiver) deliver(from uint64, header *deliveryHeader, body []byte, relayed bool) {
 	run, first, messages, ok := decodeBroadcast(body)
 	if !ok || !b.isEnabled() {
@@ -443,6 +458,22 @@ func (b *broadcastReceiver) deliver(from uint64, header *deliveryHeader, body []
 		s.directAt = now
 		b.relay(from, header, body)
 	}
+	f := receivedFrame{header: header, run: run, first: first, messages: messages, size: len(body), relayed: relayed}
+	if len(s.held) > 0 || f.follows() > b.index.applied() {
+		b.hold(s, f)
+	} else {
+		b.accept(from, s, f)
+	}
+}
+
+// accept passes a frame's new messages to the handler.
+//
+// Frames may arrive twice and out of order: a detour duplicates them, and those from a broken connection may follow
+// those from its replacement.
+func (b *broadcastReceiver) accept(from uint64, s *broadcastSource, f receivedFrame) {
+	header, now := f.header, b.time.now()
+	run, first := f.run, f.first
+	messages, relayed := f.messages, f.relayed
 	if run == s.previousRun {
 		return
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // hearer records what it receives.
@@ -52,6 +54,50 @@ func TestHear(t *testing.T) {
 		if got := fmt.Sprint(h.got); got != test.want {
 			t.Errorf("%s: heard %s, want %s", test.name, got, test.want)
 		}
+	}
+}
+
+// Learners and absent voters may get a frame before the entries that precede its messages.
+func TestBroadcastFollowsLog(t *testing.T) {
+	h := &hearer{}
+	b := newTestBroadcaster(nowhere{}, h).receiver
+	receive := func(follows, first uint64, message string) {
+		body := (&deliveryHeader{applied: follows}).appendTo(nil)
+		body = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(body, 7), first)
+		if message != "" {
+			body = appendBytes(body, []byte(message))
+		}
+		b.receiveDelivery(2, body)
+	}
+	var log []*pb.Entry
+	for index := range uint64(8) {
+		log = append(log, &pb.Entry{Index: new(index + 1)})
+	}
+	log[5].Data = []byte{entryAttendance}
+
+	receive(0, 0, "a")
+	receive(2, 1, "b")
+	receive(2, 2, "") // a keepalive that overtook b would show a gap
+	receive(4, 2, "c")
+	for len(log) > 0 {
+		n := b.limitBatch(log)
+		last := log[n-1].GetIndex()
+		h.got = append(h.got, fmt.Sprint(last))
+		b.index.setApplied(last)
+		b.noteApplied(last)
+		log = log[n:]
+	}
+	if got, want := fmt.Sprint(h.got), "[a 2 b 4 c 6 8]"; got != want {
+		t.Errorf("the messages and the ends of the batches are %s, want %s", got, want)
+	}
+
+	h.got = nil
+	receive(100, 3, "d")
+	b.sources[2].silent = true
+	b.reportSilence()
+	receive(100, 4, "")
+	if got := fmt.Sprint(h.got); got != "[lost]" {
+		t.Errorf("after a frame was held for too long, the node has heard %s", got)
 	}
 }
 

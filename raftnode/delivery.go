@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/internal/cluster/gate"
@@ -44,9 +45,9 @@ func (g *Internal) BeginDelivery() (finish func() error, err error) {
 	}, nil
 }
 
-// OrderDeliveries makes subsequent deliveries wait to start until their receivers reach this node's current applied
-// index.
-func (g *Internal) OrderDeliveries() { g.deliveries.orderAfter(g.index.applied()) }
+// OrderDeliveries puts the messages of subsequent deliveries after those of a log entry, on every member. The state
+// machine calls it while it applies the entry. See order.go.
+func (g *Internal) OrderDeliveries(index uint64) { g.deliveries.lastMessage.Store(index) }
 
 // receipt reports a member's progress.
 type receipt struct {
@@ -68,13 +69,14 @@ type delivery struct {
 // deliveries tracks this node's deliveries in progress. It is safe for concurrent use.
 type deliveries struct {
 	shared
+	lastMessage atomic.Uint64 // see Internal.OrderDeliveries
 
 	mu           sync.Mutex
 	open         map[*delivery]bool // those that may have sent messages
 	waiting      []*delivery        // those that lack receipts, the oldest first
 	receipts     map[uint64]receipt // by member
 	succeededEnd uint64             // the number after the last message of a delivery that has succeeded
-	orderIndex   uint64             // the log index that receivers must have applied: see Internal.OrderDeliveries
+	orderIndex   uint64             // lastMessage, when the latest delivery began
 }
 
 func (s *deliveries) wire(g *Group) {
@@ -85,16 +87,11 @@ func (s *deliveries) wire(g *Group) {
 	}
 }
 
-func (s *deliveries) orderAfter(index uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.orderIndex = max(s.orderIndex, index)
-}
-
 // newProbe returns a delivery without messages.
 func (s *deliveries) newProbe() *delivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.orderIndex = s.lastMessage.Load()
 	return &delivery{want: receipt{applied: s.orderIndex}, done: make(chan error, 1)}
 }
 
@@ -258,7 +255,7 @@ type deliveryHeader struct {
 	// The messages from number harmlessFrom up to this frame belong to no delivery that has succeeded or still can, so
 	// losing them is harmless.
 	harmlessFrom uint64
-	applied      uint64 // the index at which the sender wants another receipt
+	applied      uint64 // the log index that precedes the messages, and at which the sender wants another receipt
 	wantsReceipt bool
 	// voters lists members that deliveries wait for, starting with this frame. A new voter learns from it that the
 	// sender is aware of its promotion.

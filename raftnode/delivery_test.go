@@ -195,7 +195,7 @@ func TestOrderDeliveries(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.cutBetween(leader, b, false)
-		c.nodes[leader].Internal().OrderDeliveries()
+		c.nodes[leader].Internal().OrderDeliveries(c.nodes[leader].Status().Applied)
 		finish := c.beginDelivery(leader)
 		if !slices.Contains(c.nodes[b].machine.items(), "logged") {
 			t.Error("the delivery can overtake the entry")

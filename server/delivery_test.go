@@ -25,8 +25,6 @@ func (d *fakeDeliveries) Begin() (func() error, error) {
 	}, nil
 }
 
-func (*fakeDeliveries) FollowLog() {}
-
 func (d *fakeDeliveries) Attend() (func() bool, error) {
 	return func() bool { return !d.absent.Load() }, nil
 }

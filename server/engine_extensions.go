@@ -172,9 +172,6 @@ func (n noReceipts) Begin() (finish func() error, err error) {
 	return func() error { return nil }, nil
 }
 
-// FollowLog is part of nodeinfo.Deliveries.
-func (noReceipts) FollowLog() {}
-
 // Attend is part of nodeinfo.Deliveries.
 func (n noReceipts) Attend() (stillReceiving func() bool, err error) {
 	if err := n.awaitLeader(); err != nil {

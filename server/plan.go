@@ -227,8 +227,8 @@ func (p *planner) runsInEngine(e *commands.Entry) bool {
 }
 
 // mayLogMessages reports whether messages that have no writes in their own unit may go through the log. That only pays
-// off in a request that is logged anyway. Publishers do not wait for learners, where a later broadcast could therefore
-// overtake a logged message.
+// off in a request that is logged anyway. Publishers do not wait for learners, where a logged message could therefore
+// overtake an earlier broadcast.
 func (p *planner) mayLogMessages() bool {
 	p.logs = p.logs || p.writes && !p.work.LeftMessage && p.engine.Version() >= gate.Units &&
 		!slices.ContainsFunc(p.engine.Members(), isLearner)

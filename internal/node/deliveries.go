@@ -89,9 +89,6 @@ func (d *deliveries) Begin() (finish func() error, err error) {
 	return func() error { return request.ClientError(wait()) }, nil
 }
 
-// FollowLog implements nodeinfo.Deliveries.
-func (d *deliveries) FollowLog() { d.group.OrderDeliveries() }
-
 // Attend implements nodeinfo.Deliveries.
 func (d *deliveries) Attend() (stillAttends func() bool, err error) {
 	if d.group.Corrupt() != "" {

@@ -16,6 +16,7 @@ type hub struct {
 	group interface { // set before the first message
 		BroadcastNumbered(message []byte) (run, number uint64)
 		Notify(message []byte)
+		OrderDeliveries(index uint64)
 	}
 	sending     sync.Mutex // keeps published messages in sequence number order
 	subscribers subscribers
@@ -38,6 +39,10 @@ func (h *hub) broadcast(message []byte) {
 // send broadcasts a message and, for a pub/sub message, reports its sequence number to the server. Other messages skip
 // that callback because their senders may hold server locks.
 func (h *hub) send(message []byte) {
+	if len(message) > 0 && message[0] == nodeinfo.MessageAboutClaims { // it is repeated, so its loss is no gap
+		h.group.Notify(message)
+		return
+	}
 	if _, published := nodeinfo.DecodeMessage(message); !published {
 		h.group.BroadcastNumbered(message)
 		return
@@ -124,6 +129,9 @@ func (h *hub) Wants() (w fsm.Wants) {
 
 // Applied implements fsm.Observer.
 func (h *hub) Applied(e *fsm.Effects) {
+	if index := e.Internal.LastMessage; index != 0 {
+		h.group.OrderDeliveries(index)
+	}
 	if o := h.observer.Load(); o != nil {
 		(*o).Applied(e)
 	}

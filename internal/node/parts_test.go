@@ -37,7 +37,8 @@ func (p *countingPeers) BroadcastNumbered([]byte) (run, number uint64) {
 	return 1, uint64(p.broadcasts)
 }
 
-func (p *countingPeers) Notify([]byte) { p.notices++ }
+func (p *countingPeers) Notify([]byte)        { p.notices++ }
+func (*countingPeers) OrderDeliveries(uint64) {}
 
 func TestHub(t *testing.T) {
 	peers, s := new(countingPeers), &recordingSubscriber{ended: make(chan error, 1)}

@@ -27,10 +27,8 @@ type MissHandler interface {
 type Deliveries interface {
 	// Begin must be called before broadcasting messages, and finish exactly once afterwards. finish waits until every
 	// node has either received the messages or is certain to notify its MissHandler. If it cannot confirm that, it
-	// returns ErrUncertain.
+	// returns ErrUncertain. On every node, the messages follow those of all writes acknowledged before Begin.
 	Begin() (finish func() error, err error)
-	// FollowLog orders subsequent messages after those published by the entries that this node has applied.
-	FollowLog()
 	// Attend must be called before subscribing. It blocks until this node has applied all acknowledged writes and
 	// publishers are waiting for its receipts. After subscribing, the caller must check stillAttends, and unsubscribe
 	// if it returns false.
@@ -50,6 +48,9 @@ const (
 	// MessageAboutWatches orders the clients that watch a contended key. Package contention defines the rest of its
 	// bytes.
 	MessageAboutWatches = 6
+	// MessageAboutClaims says whether a node serves clients as their master. Package topology defines the rest of its
+	// bytes.
+	MessageAboutClaims = 7
 )
 
 // EncodeMessage encodes a published message for the other nodes.

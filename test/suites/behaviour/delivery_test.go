@@ -37,3 +37,42 @@ func TestMessageOfTransaction(t *testing.T) {
 		}
 	}, except("messages of different shards have no order", shapeMoving, shapeHome))
 }
+
+// TestMessagesOfOneConnection alternates between broadcasts and all the ways in which a message gets into the log.
+func TestMessagesOfOneConnection(t *testing.T) {
+	inShapes(t, func(t *testing.T, d *deployment) {
+		const body = "redis.call('SET', KEYS[1], ARGV[1]) redis.call('SPUBLISH', KEYS[1], ARGV[1])"
+		key := d.key("k")
+		d.dial(t, 0).must("FUNCTION", "LOAD",
+			"#!lua name=order\nredis.register_function('announce', function(KEYS, ARGV) "+body+" end)")
+		subscribers := []*client{d.dial(t, 0), d.dial(t, 1), d.dial(t, 2)}
+		for _, s := range subscribers {
+			s.must("SSUBSCRIBE", key)
+		}
+		for at := range 2 {
+			publisher := d.dial(t, at)
+			var sent []string
+			next := func() string {
+				sent = append(sent, fmt.Sprint(len(sent)))
+				return sent[len(sent)-1]
+			}
+			broadcast := func() []string { return []string{"SPUBLISH", key, next()} }
+			script := func() []string { return []string{"EVAL", body, "1", key, next()} }
+			for range 20 {
+				publisher.must(script()...)
+				publisher.must(broadcast()...)
+				publisher.must("FCALL", "announce", "1", key, next())
+				publisher.must(broadcast()...)
+				publisher.mustAll(broadcast(), script(), broadcast())
+				publisher.must(broadcast()...)
+				publisher.mustAll([]string{"MULTI"}, script(), []string{"EXEC"})
+				publisher.must(broadcast()...)
+			}
+			for _, s := range subscribers {
+				for _, text := range sent {
+					s.wantNext([]any{"smessage", key, text})
+				}
+			}
+		}
+	}, except("messages of different shards have no order", shapeMoving))
+}

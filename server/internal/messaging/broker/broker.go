@@ -108,13 +108,11 @@ func (b *Broker) CountLogged(m fsm.Message, before int, reply resp.Reply) resp.R
 	if reply.Kind != resp.OK.Kind {
 		return reply
 	}
-	b.Deliveries.FollowLog() // the client's next message must not overtake this one
 	return resp.NewInt(int64(max(before, b.Receivers(m))))
 }
 
 // AwaitLogged waits until the other voters have delivered the messages in the entries that this node has applied.
 func (b *Broker) AwaitLogged() error {
-	b.Deliveries.FollowLog()
 	finish, err := b.Deliveries.Begin()
 	if err != nil {
 		return err
