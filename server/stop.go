@@ -27,6 +27,9 @@ import (
 const (
 	// jobGrace is how long a worker may take to finish a job, measured from the blocking call that delivered it.
 	jobGrace = 3 * time.Second
+	// redirectGrace is how long a node in cluster mode keeps redirecting its clients. After MOVED they reload the
+	// topology from a working node, whereas go-redis may spend all its retries on a closed port.
+	redirectGrace = time.Second
 	// drainGrace is how long clients have to finish their pipelines and transactions.
 	drainGrace = 3 * time.Second
 	// drainInterval is how often a stopping server checks its clients.
@@ -90,11 +93,17 @@ func graceWithin(ctx context.Context, grace time.Duration) time.Duration {
 	return grace
 }
 
-// awaitWorkers waits up to jobGrace for workers to finish their jobs and for relayed clients to be handed back.
+// awaitWorkers waits up to jobGrace for workers to finish their jobs, for relayed clients to be handed back, and for
+// Cluster clients to be redirected.
 func (s *Server) awaitWorkers(ctx context.Context) {
 	grace := graceWithin(ctx, s.stop.jobGrace)
 	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
+	speaksCluster := func(c *session) bool { return c.Backends.SpeaksCluster() }
+	follows := s.state.isOpen() && !s.isLeading()
+	if follows && slices.ContainsFunc(s.clients.listed(), speaksCluster) {
+		await.Sleep(ctx, redirectGrace)
+	}
 	mayReturn := func(c *session) bool { return c.Relayed.IsReturnable() }
 	for ctx.Err() == nil &&
 		(s.stop.jobs.takenAfter(s.clock.now()-grace) || slices.ContainsFunc(s.clients.listed(), mayReturn)) {

@@ -62,8 +62,12 @@ func (c *Conn) isQuiet() bool {
 // Draining reports whether Drain or EndGracefully was called.
 func (c *Conn) Draining() bool { return c.drain.on.Load() }
 
-// EndGracefully is like EndAfterReply, for a client that may still be sending.
+// EndGracefully is like EndAfterReply, for a client that may still be sending. The last reply and the end of the stream
+// arrive together: a pool that saw only the reply would reuse the connection, and fail its next command.
 func (c *Conn) EndGracefully() {
+	if socket := c.Socket(); socket != nil {
+		_ = socket.Control(cork)
+	}
 	c.drain.on.Store(true)
 	c.ending.Store(true)
 }

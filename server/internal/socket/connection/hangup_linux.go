@@ -11,6 +11,9 @@ const knowsInput = true
 // hasInput reports whether a socket has something to read.
 func hasInput(fd uintptr) bool { return hasEvent(fd, unix.POLLIN) }
 
+// cork holds back a socket's last partial segment until it is shut down, for at most 200 ms. Only TCP supports that.
+func cork(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1) }
+
 func hasEvent(fd uintptr, event int16) bool {
 	polled := []unix.PollFd{{Fd: int32(fd), Events: event}}
 	for {
