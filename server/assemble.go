@@ -120,12 +120,17 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 	s.tracking = tracking.New(engine.Staleness, s.clients.trackingClient)
 	s.topology = topology.New(topology.Config{
 		ClusterID:    status.ClusterID,
+		NodeID:       status.NodeID,
 		Advertise:    cfg.Advertise,
 		AdvertiseTLS: cfg.TLS.Advertise,
 		MasterName:   cfg.SentinelMaster,
 		Started:      s.clock.started,
 		Publish:      s.broker.PublishEvent,
 		Shards:       s.shards.View,
+		Broadcast:    engine.Broadcast,
+		Draining:     s.stop.isDraining,
+		KeepsClients: s.keepsClients,
+		Unreached:    func() []uint64 { return s.extensions.Internal().BriefStatus().Unreached },
 	}, engine)
 	s.source = source.New(source.Config{
 		Network:      cfg.env().Network,
@@ -308,6 +313,7 @@ func (s *Server) assembleCallbacks() {
 	s.engine.Listen(&broadcasts{
 		queues:  s.queues,
 		watches: s.contention,
+		claims:  s.topology,
 		broker:  s.broker,
 		clients: s.clients,
 		log:     s.log,

@@ -12,6 +12,7 @@ import (
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/messaging/pubsub"
 	"redoubt/server/internal/remote/replicas"
+	"redoubt/server/internal/remote/topology"
 )
 
 // effects is the node's fsm.Observer. It fans out the effects of applied entries to the interested components.
@@ -70,6 +71,7 @@ func (e *effects) Skipped() {
 type broadcasts struct {
 	queues  *blocking.Queues
 	watches *contention.Table
+	claims  *topology.Tracker
 	broker  *broker.Broker
 	clients *registry
 	log     *zap.Logger
@@ -86,6 +88,8 @@ func (b *broadcasts) Heard(from uint64, messages [][]byte) {
 			b.broker.Remote.Heard(from, data[1:])
 		case len(data) > 0 && data[0] == nodeinfo.MessageAboutWatches:
 			b.watches.Heard(data[1:])
+		case len(data) > 0 && data[0] == nodeinfo.MessageAboutClaims:
+			b.claims.Heard(from, data[1:])
 		default:
 			if m, ok := nodeinfo.DecodeMessage(data); ok {
 				b.broker.Deliver(m)

@@ -102,7 +102,9 @@ func TestBufferLimits(t *testing.T) {
 // published returns the messages that this node has sent to the subscribers at others.
 func (s *testServer) published() (sent [][]byte) {
 	s.engine.set(func(*nodeinfo.Status) { sent = slices.Clone(s.engine.sent) })
-	return slices.DeleteFunc(sent, func(m []byte) bool { return m[0] == nodeinfo.MessageAboutSubscriptions })
+	return slices.DeleteFunc(sent, func(m []byte) bool {
+		return m[0] == nodeinfo.MessageAboutSubscriptions || m[0] == nodeinfo.MessageAboutClaims
+	})
 }
 
 // PUBLISH sends a message to the subscribers of this node and to the other nodes. Messages from other nodes
@@ -329,7 +331,9 @@ func TestPipelinedSubscriptionsShareRoundTrips(t *testing.T) {
 	other := pubsub.NewRemote(pubsub.New(), func([]byte) {})
 	s.engine.set(func(*nodeinfo.Status) {
 		for _, m := range s.engine.sent {
-			other.Heard(1, m[1:])
+			if m[0] == nodeinfo.MessageAboutSubscriptions {
+				other.Heard(1, m[1:])
+			}
 		}
 	})
 	if got := other.Subscribers(pubsub.ShardChannels, fmt.Sprint("c", n-1)); got != 1 {

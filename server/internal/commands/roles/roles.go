@@ -75,7 +75,9 @@ func (f *Family) cluster(c Client) *topology.Cluster {
 
 // answer returns a handler that answers from the current topology.
 func (f *Family) answer(reply func(*topology.Cluster, [][]byte) resp.Reply) commands.Handler[Client] {
-	return func(c Client, args [][]byte) resp.Reply { return reply(f.cluster(c), args) }
+	return func(c Client, args [][]byte) resp.Reply {
+		return reply(f.Tracker.Settled(c.Context(), c.Conn().IsTLS()), args)
+	}
 }
 
 // nameOf returns a handler that answers with the name of a node.

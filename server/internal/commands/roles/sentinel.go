@@ -2,6 +2,7 @@ package roles
 
 import (
 	"slices"
+	"strings"
 
 	"redoubt/internal/redis/glob"
 	"redoubt/internal/redis/resp"
@@ -14,7 +15,7 @@ import (
 // The other nodes are both the replicas of that master and the other Sentinels.
 func registerSentinel[C Client](r commands.Registrar[C, Client], f *Family) {
 	r.Mark("SENTINEL", commands.OnlyOnSentinel)
-	r.Add("SENTINEL GET-MASTER-ADDR-BY-NAME", f.answer((*topology.Cluster).SentinelAddr), commands.Plain)
+	r.Add("SENTINEL GET-MASTER-ADDR-BY-NAME", f.sentinelAddr, commands.Plain)
 	r.Add("SENTINEL IS-MASTER-DOWN-BY-ADDR", f.answer((*topology.Cluster).SentinelIsDown), commands.Plain)
 	r.Add("SENTINEL MASTERS", f.answer((*topology.Cluster).SentinelMasters), commands.Plain)
 	r.Add("SENTINEL MASTER", f.forMaster(f.answer((*topology.Cluster).SentinelMaster)), commands.Plain)
@@ -40,6 +41,15 @@ func (f *Family) forMaster(run commands.Handler[Client]) commands.Handler[Client
 		}
 		return run(c, args)
 	}
+}
+
+// sentinelAddr gives go-redis the steady master, because it resends its writes in flight when the address changes.
+func (f *Family) sentinelAddr(c Client, args [][]byte) resp.Reply {
+	describe := f.Tracker.Settled
+	if strings.HasPrefix(c.Profile().Labels.LibName, "go-redis") {
+		describe = f.Tracker.Steady
+	}
+	return describe(c.Context(), c.Conn().IsTLS()).SentinelAddr(args)
 }
 
 func sentinelRefused(_ Client, args [][]byte) resp.Reply {

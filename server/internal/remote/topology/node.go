@@ -79,6 +79,11 @@ func (n Nodes) withMaster(at int) Nodes {
 	return slices.Insert(slices.Delete(n, at, at+1), 0, master)
 }
 
+// has reports whether one of the nodes has the address of p.
+func (n Nodes) has(p *Node) bool {
+	return slices.ContainsFunc(n, func(other Node) bool { return other.Host == p.Host && other.Port == p.Port })
+}
+
 // Master returns the master, or nil if none is known.
 func (n Nodes) Master() *Node {
 	if len(n) > 0 && n[0].Master {

@@ -29,22 +29,29 @@ type Engine interface {
 
 // Config describes the node that a Tracker runs on.
 type Config struct {
-	ClusterID               uint64
+	ClusterID, NodeID       uint64
 	Advertise, AdvertiseTLS string                   // the addresses of this node for clients
 	MasterName              string                   // the name of the leader in SENTINEL commands
 	Started                 time.Time                // when the server started
 	Publish                 func(event, text string) // publishes an event of Redis Sentinel; it must not block
 	Shards                  func() *shard.View       // see link.Cluster.View; may be nil
+
+	// The rest is for claims.
+	Broadcast    func(message []byte)
+	Draining     func() bool     // reports whether the server has stopped accepting connections
+	KeepsClients func() bool     // reports whether the node has clients that it can serve as their master
+	Unreached    func() []uint64 // returns the members to which this node fails to connect
 }
 
 // New returns a Tracker that knows no leader yet.
 func New(cfg Config, engine Engine) *Tracker {
-	return &Tracker{cfg: cfg, engine: engine, unanswered: map[uint64]bool{}}
+	return &Tracker{cfg: cfg, engine: engine, unanswered: map[uint64]bool{}, claims: map[uint64]claim{}}
 }
 
 // Run keeps the tracker up to date until the context is done.
 func (t *Tracker) Run(ctx context.Context) {
 	go t.watchLeader(ctx)
+	go t.runClaims(ctx)
 	t.checkMembers(ctx)
 	for range await.Every(ctx, progressInterval) {
 		t.checkMembers(ctx)
@@ -78,6 +85,8 @@ const (
 	// downAfter is how long the leader has to hear nothing from a member before clients are told that it is
 	// down.
 	downAfter = 2 * time.Second
+	// electionGrace is how long after the loss of a leader clients wait for the next one: see Tracker.Settled.
+	electionGrace = time.Second
 )
 
 // Tracker monitors leadership and member health, and publishes changes as Sentinel events. It remembers facts that may
@@ -89,11 +98,15 @@ type Tracker struct {
 	plainLayout, tlsLayout atomic.Pointer[layout] // see layoutOf
 
 	mu         sync.Mutex
-	leader     Node // the last known leader; its ID is 0 if there was none yet
-	leaderless bool // subscribers were told that there is no leader
+	leader     Node      // the last known leader; its ID is 0 if there was none yet
+	lostAt     time.Time // when subscribers were told that there is no leader; zero if there is one
 	seen       map[uint64]*health
 	progress   []nodeinfo.Member // the leader's last answer about the members
 	progressAt time.Duration     // since Config.Started
+
+	claims        map[uint64]claim // by node
+	masters       Nodes            // the last result of claimants
+	firstLeaderAt time.Time
 
 	inquiry    *inquiry        // the inquiry in progress, or nil
 	unanswered map[uint64]bool // members that were asked and did not answer yet
@@ -112,37 +125,34 @@ func (t *Tracker) checkLeader() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if view.Leader == 0 {
-		if t.leader.ID != 0 && !t.leaderless {
-			t.leaderless = true
+		if t.leader.ID != 0 && t.lostAt.IsZero() {
+			t.lostAt = time.Now()
 			t.publishMaster("+sdown", &t.leader)
 			t.publishMaster("+odown", &t.leader)
 		}
 		return
 	}
-	before := t.leader
-	if !t.noteLeader(view) {
-		return
-	}
-	if before.ID != 0 && before.Addr() != t.leader.Addr() {
-		t.publishSwitch(&before, &t.leader)
-	} else if t.leaderless {
-		t.publishMaster("-odown", &t.leader)
-		t.publishMaster("-sdown", &t.leader)
-	}
-	t.leaderless = false
-}
-
-// noteLeader records the current leader as the last known one. If clients cannot reach the leader, another node
-// stands in for it. noteLeader returns false while the address of the leader is unknown.
-func (t *Tracker) noteLeader(view nodeinfo.View) bool {
 	members := t.engine.Members()
 	nodes := t.nodes(members, view)
-	master := nodes.Master()
-	if master == nil || !findsLeader(members, view) {
-		return false
+	if nodes.Master() == nil || !findsLeader(members, view) { // the leader's address is not known yet
+		return
 	}
-	t.leader = *master
-	return true
+	before, masters := t.leader, t.masters
+	if before.ID == 0 {
+		t.firstLeaderAt = time.Now()
+	}
+	t.leader = *nodes.Master()
+	t.masters = t.claimants(nodes)
+	if !t.lostAt.IsZero() && t.masters.has(&before) {
+		t.publishMaster("-odown", &before)
+		t.publishMaster("-sdown", &before)
+	}
+	t.lostAt = time.Time{}
+	for i := range masters {
+		if !t.masters.has(&masters[i]) {
+			t.publishSwitch(&masters[i], &t.masters[0])
+		}
+	}
 }
 
 // checkMembers notes which members the leader hears from, and publishes changes.
@@ -211,6 +221,21 @@ func (t *Tracker) Cluster(tls bool) *Cluster {
 		}
 	}
 	return c
+}
+
+// Settled is like Cluster, but waits for an election that has just begun. Clients fail their commands when they see a
+// master that is down, and every leadership transfer has such a moment.
+func (t *Tracker) Settled(ctx context.Context, tls bool) *Cluster {
+	for t.isElecting() && await.Sleep(ctx, settleInterval) {
+	}
+	return t.Cluster(tls)
+}
+
+func (t *Tracker) isElecting() bool {
+	leaderless := t.engine.View().Leader == 0
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return leaderless && t.leader.ID != 0 && (t.lostAt.IsZero() || time.Since(t.lostAt) < electionGrace)
 }
 
 // clusterOf returns the topology of the node's own shard.

@@ -5,6 +5,7 @@
 //	gored follow   writes through a client that finds the leader, and records the outcomes
 //	gored cache    reads through caching clients while others write
 //	gored count    counts through a Cluster client, and fails at the first error or wrong value
+//	gored tally    increments through a client with default settings, and fails if a write fails or runs twice
 //	gored verify   compares the nodes with a journal
 //
 // It is a separate module to keep these libraries out of the product's go.mod.
@@ -44,7 +45,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) == 0 {
-		return errors.New("usage: gored check|write|follow|cache|count|verify --addrs host:port,... [flags]")
+		return errors.New("usage: gored check|write|follow|cache|count|tally|verify --addrs host:port,... [flags]")
 	}
 	cfg, err := parse(args[0], args[1:])
 	if err != nil {
@@ -63,6 +64,8 @@ func run(args []string) error {
 		return cache(ctx, cfg)
 	case "count":
 		return count(ctx, cfg)
+	case "tally":
+		return tally(ctx, cfg)
 	case "verify":
 		return verify(ctx, cfg)
 	}
@@ -74,7 +77,7 @@ func parse(name string, args []string) (config, error) {
 	addrs := flags.String("addrs", "", "client addresses of the nodes, separated by commas")
 	journal := flags.String("journal", "", "file of outcomes")
 	prefix := flags.String("prefix", "gored", "prefix of the keys written")
-	library := flags.String("library", "", "for follow and count: the client to use")
+	library := flags.String("library", "", "for follow, count and tally: the client to use")
 	workers := flags.Int("workers", 12, "concurrent writers")
 	if err := flags.Parse(args); err != nil {
 		return config{}, err
