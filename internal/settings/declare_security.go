@@ -16,7 +16,7 @@ func (n *Node) usersSettings() []Setting {
 			Value:       path(&n.Server.ACLFile),
 			Placeholder: "FILE",
 			InConfig:    immutable,
-			Help:        "File for ACL LOAD and ACL SAVE. It also provides the initial users if the cluster has none.",
+			Help:        "File of users, also for ACL LOAD and ACL SAVE. Edits apply once all nodes have restarted.",
 			More:        "Each node has its own.",
 		},
 		flagFor(dynamic.ProtectedMode.Setting, negated(&n.Server.Unprotected)),

@@ -53,7 +53,7 @@ func (s Setting) Envs() []string {
 func (s Setting) Usage() string {
 	usage := s.Help
 	if s.InConfig == clusterWide {
-		usage += " Cluster-wide: sets the initial value if all nodes agree. Use CONFIG SET to change it."
+		usage += " Cluster-wide: a new value applies once all nodes have restarted with it."
 	}
 	otherwise := s.Otherwise
 	if s.Value.Kind == Switch { // the help shows no value beside a switch

@@ -129,7 +129,7 @@ networkPolicy:
   from: # the peers that may reach the ports for clients and HTTP, including Prometheus
     - podSelector: {} # all pods in this namespace
 
-# Cluster-wide settings such as --maxmemory take only their first value from a flag. Change them with CONFIG SET.
+# Cluster-wide settings such as --maxmemory change when the last pod has restarted, and persist if the flag is removed.
 extraArgs: [] # further flags, such as [--log-format=json]: see docs/reference/settings.md
 extraEnv: [] # further variables, which take the place of the chart's variables with the same names
 extraVolumes: [] # such as a Secret for --aclfile, or a ConfigMap for --config

@@ -184,10 +184,7 @@ func TestEditedUsers(t *testing.T) {
 	const kept = "user kept on >file +ping\n"
 	before := harness.WriteFile(t, dir, "before.acl", kept+"user former on >pw +ping\nuser moved on >first +ping\n")
 	after := harness.WriteFile(t, dir, "after.acl", kept+"user moved on >second +ping\n")
-	c := harness.NewFounders(t, "--self-heal", "--requirepass", "old-sesame", "--aclfile", before)
-	for _, p := range c {
-		p.Launch()
-	}
+	c := harness.StartCluster(t, "--requirepass", "old-sesame", "--aclfile", before)
 	awaitLogin(t, c[0], "default", "old-sesame")
 	admin := login(t, c[0], "default", "old-sesame")
 	for _, name := range []string{"kept", "added"} {
