@@ -50,7 +50,7 @@ func (t *Tracker) runClaims(ctx context.Context) {
 			t.sendClaim(t.renewClaim())
 		}
 	}
-	t.sendClaim(claim{})
+	t.sendClaim(claim{draining: true}) // questions keep waiting until checkLeader has chosen the successor
 }
 
 // renewClaim updates this node's claim, and returns it.
