@@ -17,6 +17,8 @@ const (
 	electionLimit = 3 * time.Second
 	// absence is the longest election timeout, after which a leader counts a follower as absent.
 	absence = 1500 * time.Millisecond
+	// writeTimeoutMax is the longest that any node waits for the outcome of a write, at its --request-timeout.
+	writeTimeoutMax = 10 * time.Second
 	// stretchMax bounds the delay that an ambush adds to a link or a sync.
 	stretchMax = 15 * time.Millisecond
 )
@@ -30,6 +32,10 @@ var ambushes = []event{
 	{name: "disturb forwarding", weight: 4, run: probed(disturbForwarding), applies: isRedundant},
 	{name: "leave a node behind", weight: 12, run: probed(leaveBehind), applies: truncatesLog},
 	{name: "fail a sync", weight: 1, run: probed(failSync), applies: isHome},
+	{name: "hold pops without a majority", weight: 4, run: holdPops, applies: isRedundant},
+	{name: "close writers in an election", weight: 4, run: probed(closeInElection), applies: isRedundant},
+	{name: "close writers in a backlog", weight: 2, run: closeInBacklog},
+	{name: "elect after a minority lost power", weight: 10, run: probed(electAfterPowerCut), applies: mayLoseTail},
 	{name: "blackout after an election", weight: 2, run: blackOutElection, applies: isRedundant},
 	{name: "blackout after a forced sync", weight: 5, run: blackOutSync, applies: defersSyncs},
 	{name: "blackout", weight: 5, run: blackout, applies: defersSyncs},
@@ -37,6 +43,7 @@ var ambushes = []event{
 
 func isHome(c *cluster, v victim) bool      { return v.group == c.home() }
 func defersSyncs(c *cluster, v victim) bool { return !syncsAlways(c, v) }
+func mayLoseTail(c *cluster, v victim) bool { return defersSyncs(c, v) && isRedundant(c, v) }
 
 // truncatesLog reports whether a majority can move on without an absent node. An archive would retain the log.
 func truncatesLog(c *cluster, v victim) bool { return isRedundant(c, v) && !hasArchive(c, v) }
@@ -176,6 +183,93 @@ func failPivot(a *ambush) {
 	e.run(a.cluster, pivot)
 	a.restart(pivot.node)
 	a.probe.AwaitWrite(electionLimit)
+}
+
+// electAfterPowerCut lets a bare majority acknowledge a write. As many of those nodes as make a minority then lose it
+// with their power, and all nodes meet in an election. Only the remaining one may win, however late it campaigns.
+func electAfterPowerCut(a *ambush) {
+	g := a.victim.group
+	outsiders := a.followers[:len(a.followers)/2]
+	insiders := without(g.voters(), outsiders...)
+	a.disturbAround(sever, outsiders...)
+	time.Sleep(pick(a.dice, 0, time.Second)) // enough for the outsiders to campaign
+	a.probe.AwaitWrite(electionLimit)
+	holder := pick(a.dice, insiders...)
+	forgetful := without(insiders, holder)[:len(outsiders)]
+	a.logf("  cut power: %v; kill: the others of %v", forgetful, insiders)
+	for _, n := range insiders {
+		if slices.Contains(forgetful, n) {
+			cutPower(a.cluster, victim{node: n})
+		} else {
+			n.kill()
+		}
+	}
+	a.repair()
+	a.probe.AwaitWrite(electionLimit)
+}
+
+// holdPops lets pops reach the leader's log, where they have to wait for a majority for longer than any request may
+// take. They commit afterwards.
+func holdPops(c *cluster, v victim) {
+	g, leader := v.group, v.group.leader()
+	workers := c.clients.StartWorkers(c.newKey(g, "held"), g.endpoint(leader), pick(c.dice, c.directory.nodes()...))
+	// Between two bursts, no other write is in flight, behind which the pops would wait outside the log.
+	time.Sleep(time.Until(time.Now().Truncate(beat).Add(3 * beat / 2)))
+	for _, n := range without(g.voters(), leader) {
+		hangDisk(c, victim{node: n})
+	}
+	workers.Pop()
+	time.Sleep(writeTimeoutMax + time.Second)
+	c.endOutage()
+	c.must(workers.Finish())
+}
+
+// closeInElection has writers close their connections at nodes that have no leader to forward their writes to.
+func closeInElection(a *ambush) {
+	g := a.victim.group
+	closers := a.clients.NewClosers(a.newKey(g, "closed"))
+	pick(a.dice, kill, isolate)(a.cluster, victim{node: a.leader})
+	for range 8 {
+		closers.Write(g.endpoint(pick(a.dice, a.followers...)))
+		time.Sleep(beat)
+	}
+	a.probe.AwaitWrite(electionLimit)
+	a.endOutage()
+	a.must(closers.Finish())
+}
+
+// closeInBacklog has writers close their connections while their costly writes queue in front of slow disks.
+func closeInBacklog(c *cluster, v victim) {
+	closers := c.clients.NewClosers(c.newKey(v.group, "closed"))
+	c.directory.beginSilence(v.group.nodes...)
+	for _, n := range v.group.nodes {
+		n.Machine().Disk().Slow(2 * beat)
+	}
+	for range 12 {
+		closers.WriteHeavily(v.group.endpoint(v.node))
+		time.Sleep(3 * beat / 2)
+	}
+	c.endOutage()
+	c.must(closers.Finish())
+}
+
+// checkAlternation delays what one node routes to other shards, while a client sends it home and spread keys in turn.
+func (c *cluster) checkAlternation() {
+	home, other := c.home(), pick(c.dice, c.groups[1:]...)
+	tag := c.assignKey(other)
+	var keys []workload.PlacedKey
+	for i := range 2 {
+		spread := fmt.Sprintf("%s{%s}data%d", workload.SpreadPrefix, tag, i)
+		keys = append(keys,
+			workload.PlacedKey{Name: spread, Node: other.endpoint(other.leader())},
+			workload.PlacedKey{Name: fmt.Sprint("job", i), Node: home.endpoint(home.leader())})
+	}
+	g := pick(c.dice, home, other)
+	entry := pick(c.dice, g.nodes...)
+	c.logf("alternate home and spread keys at %v", entry)
+	c.disturb([]*node{entry}, without(c.nodes(), g.nodes...), delayBy(beat))
+	c.must(c.clients.Alternate(g.endpoint(entry), keys))
+	c.endOutage()
 }
 
 // restartUnderLease cuts off a leader with a long lease. Its followers restart with a timeout that would let them elect

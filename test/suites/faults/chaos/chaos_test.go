@@ -81,6 +81,7 @@ func runFaults(c *cluster) {
 		} else {
 			c.checkIsolation()
 		}
+		c.checkAlternation()
 	}
 	episodeCount, ambushCount := c.rounds()
 	for i := range episodeCount {

@@ -130,6 +130,16 @@ var plantedBugs = []struct {
 		symptom: `entries that this node has executed|acknowledged and lost|wrong count`,
 	},
 	{
+		mutant: mutant.New("short-log", "a node that may have lost its last entries votes only for the longest log",
+			mutant.Replace("raftnode/losttail.go", "if longest.Before(r.end)", "OLD && !MUTANT")),
+		symptom: `entries that this node has executed|acknowledged and lost|wrong count`,
+	},
+	{
+		mutant: mutant.New("home-overtakes", "a call on a home key keeps its position among those on spread keys",
+			mutant.Replace("internal/shard/router/pipeline.go", "s.slot == slots.Home", "OLD && !MUTANT")),
+		symptom: `has overtaken an earlier one`,
+	},
+	{
 		mutant: mutant.New("wait-early", "WAIT returns after the sync",
 			mutant.Replace("raftnode/appender.go", "return g.index.lastBarrier() > before", "OLD || MUTANT")),
 		symptom: `a write was lost after`,

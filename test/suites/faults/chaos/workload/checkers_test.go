@@ -3,6 +3,7 @@ package workload
 import (
 	"bufio"
 	"cmp"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -28,7 +29,7 @@ func made(begin, end int64, line, wire string) *call {
 // calmLater returns conditions that are calm from 10 s to 20 s.
 func calmLater() *conditions {
 	c := &conditions{}
-	c.calms.add(calm{from: ms(10_000), to: ms(20_000), nodes: []Node{home}, voters: &journal[Node]{entries: []Node{home}}})
+	c.calms.add(calm{from: ms(10_000), to: ms(20_000), nodes: []Node{home}})
 	return c
 }
 
@@ -123,10 +124,12 @@ func TestCheckQueue(t *testing.T) {
 	jobs := []jobOp{push(10, "a"), push(12, "b")}
 	uncertain, early := jobOp{call: made(3, 4, "BLPOP", "-UNCERTAIN")}, pop(1, 2, "")
 	early.blocks = time.Second
-	expect(t, "", check(jobs, uncertain, pop(20, 21, "b")))
-	expect(t, "lost", check(jobs, uncertain))
-	expect(t, "lost", check(jobs[:1], jobOp{call: uncertain.call, fence: made(5, 6, "SET", "+OK")}))
-	expect(t, "lost", check([]jobOp{push(15_000, "a")}, uncertain))
+	broken := jobOp{call: &call{begin: uncertain.begin, end: uncertain.end, err: io.EOF, outcome: unknown}}
+	expect(t, "", check(jobs, broken, pop(20, 21, "b")))
+	expect(t, "lost", check(jobs, uncertain, pop(20, 21, "b")))
+	expect(t, "lost", check(jobs, broken))
+	expect(t, "lost", check(jobs[:1], jobOp{call: broken.call, fence: made(5, 6, "SET", "+OK")}))
+	expect(t, "lost", check([]jobOp{push(15_000, "a")}, broken))
 	expect(t, "not pushed", check(jobs, pop(1, 2, "a")))
 	expect(t, "twice", check(jobs, pop(20, 21, "a"), pop(22, 23, "a")))
 	expect(t, "overtook", check(jobs, pop(20, 21, "b"), pop(22, 23, "a")))
@@ -195,7 +198,7 @@ func TestCheckSearch(t *testing.T) {
 func TestCheckSubscription(t *testing.T) {
 	topics := []string{mainChannel}
 	messages := []message{
-		{call: made(11_000, 11_001, "EXEC", "*0"), id: "a", topics: topics, route: transaction},
+		{call: made(11_000, 11_001, "EXEC", "*0"), id: "a", topics: topics, route: logged},
 		{call: made(11_002, 11_003, "PUBLISH", ":1"), id: "b", topics: topics},
 		{call: made(11_004, 11_005, "PUBLISH", "-CLUSTERDOWN"), id: "c", topics: topics},
 	}

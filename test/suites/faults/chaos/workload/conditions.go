@@ -30,7 +30,6 @@ type conditions struct {
 type calm struct {
 	from, to time.Time
 	nodes    []Node
-	voters   *journal[Node]
 }
 
 func (p calm) covers(from, to time.Time) bool { return !from.Before(p.from) && to.Before(p.to) }
@@ -39,17 +38,6 @@ func (p calm) covers(from, to time.Time) bool { return !from.Before(p.from) && t
 func (c *conditions) calmDuring(node Node, from, to time.Time) bool {
 	return slices.ContainsFunc(c.calms.all(), func(p calm) bool {
 		return p.covers(from, to) && slices.Contains(p.nodes, node)
-	})
-}
-
-// calmVoter is calmDuring for a node that is known to get its messages as a voter, or from one. A mirror that opens
-// while no voter of the home is up may end up at a learner.
-func (c *conditions) calmVoter(node Node, from, to time.Time) bool {
-	return slices.ContainsFunc(c.calms.all(), func(p calm) bool {
-		voters := p.voters.all()
-		isHomeLearner := func(n Node) bool { return n.Shard == homeShard && !slices.Contains(voters, n) }
-		return p.covers(from, to) && slices.Contains(voters, node) &&
-			(node.Shard == homeShard || !slices.ContainsFunc(p.nodes, isHomeLearner))
 	})
 }
 

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -57,7 +58,11 @@ func counterKey(c *client) string {
 	if c.burstPrefix() == "" {
 		return c.record.name
 	}
-	return fmt.Sprint(SpreadPrefix, c.record.name, ":", c.burst.IntN(3))
+	return spreadCounter(c, c.burst)
+}
+
+func spreadCounter(c *client, random *rand.Rand) string {
+	return fmt.Sprint(SpreadPrefix, c.record.name, ":", random.IntN(3))
 }
 
 func (n *counters) increment(c *client) {
@@ -75,6 +80,10 @@ func (n *counters) increment(c *client) {
 func (n *counters) step(c *client) {
 	if c.oneIn(4) {
 		n.increment(c)
+		return
+	}
+	if c.env.Sharded && c.oneIn(5) {
+		n.incrementAcross(c)
 		return
 	}
 	if c.oneIn(4) {

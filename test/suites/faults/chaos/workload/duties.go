@@ -10,13 +10,7 @@ import (
 // lagSlack is the interval at which a node compares its lag with tracking-max-lag, plus the delay of a push.
 const lagSlack = 25 * time.Millisecond
 
-// commands splits a text into commands at semicolons, and replaces each @ with the sentry's key.
-func (s *sentry) commands(text string) (commands [][]string) {
-	for line := range strings.SplitSeq(strings.ReplaceAll(text, "@", s.key), ";") {
-		commands = append(commands, strings.Fields(line))
-	}
-	return commands
-}
+func (s *sentry) commands(text string) [][]string { return parseCommands(text, s.key) }
 
 // anyChange returns one of the ways to modify or remove a string.
 func (s *sentry) anyChange() [][]string {

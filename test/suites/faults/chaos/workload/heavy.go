@@ -9,7 +9,7 @@ import (
 const heavyScript = "local n = server.call('APPEND', KEYS[1], ARGV[1]) for i = 1, 8e5 do end return n"
 
 // newHeavy returns counters whose increments are costly, so that they queue in front of the log while the other
-// workloads overtake them. Some clients give up, which drops their calls if a fault makes the queue stand.
+// workloads overtake them. Some clients give up on their calls.
 func newHeavy() *workload {
 	n := &counters{}
 	return &workload{

@@ -41,7 +41,7 @@ func newQueues(cfg Config) (workloads []*workload) {
 				record: record{name: "queue-" + prefix + verb},
 				rate:   1 / float64(len(cfg.prefixes())),
 				goals:  []string{"push", "pop"},
-				roles:  []role{{step: q.produce}, {step: q.work}, {step: q.work}},
+				roles:  []role{{step: q.produce}, {step: q.work}, {step: q.work, greet: becomePatient}},
 				setup:  q.setup,
 				finish: q.finish,
 			})
@@ -98,6 +98,12 @@ func (q *queue) push(c *client, jobs int) {
 		q.pushes.add(jobOp{call: k, job: last(commands[i], 1)[0]})
 		c.reach("push", k.done())
 	}
+}
+
+// becomePatient makes a worker stay connected through most outages, so that nothing excuses the loss of its job.
+func becomePatient(c *client) bool {
+	c.conn.Timeout = 10 * time.Second
+	return true
 }
 
 func (q *queue) work(c *client) {

@@ -42,10 +42,10 @@ func (h *queueHistory) pushOf(job string) *call {
 	return nil
 }
 
-// checkLosses requires a separate pop of unknown outcome for each missing job. That is a bipartite matching, which it
-// finds by augmenting paths.
+// checkLosses requires a separate pop without a reply for each missing job: a worker that stays connected loses none.
+// That is a bipartite matching, which it finds by augmenting paths.
 func (h *queueHistory) checkLosses() error {
-	suspects := filter(h.pops, func(pop jobOp) bool { return pop.outcome == unknown })
+	suspects := filter(h.pops, func(pop jobOp) bool { return pop.outcome == unknown && pop.err != nil })
 	blamed := make([]*call, len(suspects))
 	var explain func(push *call, tried []bool) bool
 	explain = func(push *call, tried []bool) bool {
@@ -66,7 +66,7 @@ func (h *queueHistory) checkLosses() error {
 			for _, pop := range suspects {
 				evidence = append(evidence, pop.call, pop.fence)
 			}
-			return violation(push.job+" was lost, and no pop of unknown outcome explains it", evidence...)
+			return violation(push.job+" was lost, and no pop on a broken connection explains it", evidence...)
 		}
 	}
 	return nil

@@ -136,6 +136,7 @@ func start(cfg Config, extra ...*workload) (*Set, error) {
 	s.workloads = slices.Concat(newQueues(cfg), []*workload{
 		newRegisters(), newCounters(), newLedger(), newLocks(), newTransactions(), newSubscriptions(),
 		newTracking(), newCache(), newSearch(), newSessions(), newLocalReads(), newExpiry(), newHeavy(),
+		newGuards(),
 	})
 	random := rand.New(rand.NewPCG(cfg.Seed, 0))
 	s.storage = newStorage(cfg)
@@ -185,17 +186,8 @@ func (s *Set) AwaitProgress(limit time.Duration) error {
 // that failed or were late in that time. Late means by up to 0.4 s, so d should be a second or more.
 func (s *Set) ExpectCalm(d time.Duration) {
 	from := time.Now()
-	period := calm{from: from, to: from.Add(d), nodes: s.env.Nodes(), voters: &journal[Node]{}}
-	s.env.calms.add(period)
-	c := newClient(s.env, &record{}, "roles", 0)
-	for _, node := range period.nodes {
-		c.connectTo(node)
-		if k := c.do("INFO", "raft"); k.done() && !strings.Contains(k.reply.text, "raft_role:learner") {
-			period.voters.add(node)
-		}
-		c.disconnect()
-	}
-	time.Sleep(time.Until(period.to))
+	s.env.calms.add(calm{from: from, to: from.Add(d), nodes: s.env.Nodes()})
+	time.Sleep(d)
 }
 
 // Attract makes some clients of each kind reconnect to a node, after the step that they are taking.

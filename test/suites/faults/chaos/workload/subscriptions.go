@@ -21,14 +21,13 @@ const gapLimit = 8 * time.Second
 
 const publishScript = "return redis.call('PUBLISH', ARGV[1], ARGV[2])"
 
-// route is how a message travels. A connection's messages keep their order on one route.
+// route is how a message travels.
 type route int
 
 const (
-	direct      route = iota // PUBLISH
-	transaction              // through the home's log; a later PUBLISH waits for the voters to apply it
-	effect                   // through the home's log, from a script or a keyspace event
-	bySlot                   // through whichever shard has the slot, in no order
+	direct route = iota // PUBLISH
+	logged              // through the home's log, from a transaction, a script or a keyspace event
+	bySlot              // through whichever shard has the slot, in no order
 )
 
 type message struct {
@@ -105,13 +104,13 @@ func (p *subscriptions) publish(c *client) {
 	switch id := c.env.unique(); c.random.IntN(8) {
 	case 0, 1:
 		k := c.exec(command("SET", "published", id), command("PUBLISH", channel, id))
-		p.messages.add(message{call: k, id: id, topics: news, route: transaction})
+		p.messages.add(message{call: k, id: id, topics: news, route: logged})
 	case 2:
 		k := c.do("EVAL", "redis.call('SET', KEYS[1], ARGV[2]) return redis.call('PUBLISH', ARGV[1], ARGV[2])",
 			"1", "published", channel, id)
-		p.messages.add(message{call: k, id: id, topics: news, route: effect})
+		p.messages.add(message{call: k, id: id, topics: news, route: logged})
 	case 3:
-		m := message{id: id, topics: []string{eventPattern}, route: effect}
+		m := message{id: id, topics: []string{eventPattern}, route: logged}
 		prefix := c.burstPrefix()
 		if prefix == SpreadPrefix {
 			m.route = bySlot
@@ -253,7 +252,7 @@ func (s *subscription) check(messages []message, c *conditions) error {
 		}
 		received[id] = push
 		for _, m := range messages[:i] {
-			if received[m.id] == nil && s.isOwed(m) && mustKeepOrder(m, messages[i], push, c) {
+			if received[m.id] == nil && s.isOwed(m) && mustKeepOrder(m, messages[i]) {
 				return violation(id+" arrived without "+m.id+" before it", s.confirmed, m.call, messages[i].call, push)
 			}
 		}
@@ -272,16 +271,7 @@ func (s *subscription) check(messages []message, c *conditions) error {
 	return nil
 }
 
-// mustKeepOrder applies the rules of docs/internals/design/pubsub.md to two messages, of which a was sent first and b
-// has arrived.
-func mustKeepOrder(a, b message, arrival *call, c *conditions) bool {
-	switch {
-	case !a.sharesConn(b.call) || a.route == bySlot || b.route == bySlot:
-		return false
-	case a.route != direct && b.route != direct:
-		return true
-	case a.route == b.route: // a node that was silent may deliver a few messages before it disconnects its subscribers
-		return !c.anySilent(a.begin.at, arrival.end.at)
-	}
-	return a.route != effect && c.calmVoter(arrival.node, a.begin.at, b.end.at)
+// mustKeepOrder applies the rules of docs/internals/design/pubsub.md to two messages.
+func mustKeepOrder(a, b message) bool {
+	return a.sharesConn(b.call) && a.route != bySlot && b.route != bySlot
 }
