@@ -28,6 +28,7 @@ func (x executor) begin(c *Call, m mode) error {
 	x.enter(m)
 	tx.db = c.DB
 	tx.request.marked = c.Internal.Unit.InTransaction()
+	tx.request.pop = c.Internal.Pop
 	tx.random = randomSource{}
 	tx.announce(0)
 	tx.rows.TakeCold() // that of an earlier call
@@ -80,7 +81,11 @@ func (x executor) execute(args [][]byte, reply *resp.Reply) {
 		x.beginUnit(false)
 		defer x.endUnit(reply)
 	}
-	*reply = tx.env.exec(tx, args)
+	if id := tx.request.pop; id != nil {
+		*reply = tx.executePop(id, args)
+	} else {
+		*reply = tx.env.exec(tx, args)
+	}
 	if tx.Version() >= gate.BoundedCalls && reply.Kind != resp.Error {
 		tx.replies.listReply(reply)
 		tx.BoundReply(0)

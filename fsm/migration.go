@@ -192,6 +192,8 @@ func (t slotTarget) Spreads(key []byte) bool         { return t.tx.ks.Placement(
 func (t slotTarget) Catalog() catalog.Rows           { return t.tx }
 func (t slotTarget) PutSession(name []byte, row Row) { t.tx.putSession(name, row) }
 
+func (t slotTarget) PutPop(name []byte, p catalog.Pop) { t.tx.putPop(name, p) }
+
 func (t slotTarget) InheritUsage(key []byte, u Usage) {
 	t.tx.store.Cache().Inherit(t.tx.space(), layout.KeyHash(key), u)
 }

@@ -241,6 +241,8 @@ func (l *ReplyList) IsLong() bool {
 		return false
 	case !tx.InLog():
 		return l.bytes >= tx.env.wholeReplyBytes()
+	case tx.request.pop != nil:
+		return l.bytes >= tx.env.scaled(popReplyMax)
 	case !tx.mode.writes() && tx.replies.ofBatch >= tx.env.scaled(loggedReadsMax):
 		return l.bytes >= loggedReadMin
 	default:

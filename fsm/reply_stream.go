@@ -262,6 +262,7 @@ func (tx *Txn) LongReplyOf(key []byte, kind resp.Kind, ranks int64, each Element
 	if list.Len() == ranks*width || tx.failed() {
 		return list.Reply(kind)
 	}
+	tx.result.streamsKey = true
 	if v := tx.viewOfKey(key); v != nil {
 		return v.stream(kind, ranks, each)
 	}

@@ -312,6 +312,8 @@ type requestInput struct {
 	quota     replyQuota
 	call      int // index of the current call
 
+	pop *PopID // of the current call
+
 	sharedElements int // see sharedElementsMax
 
 	atomic        bool
@@ -333,6 +335,8 @@ type requestResult struct {
 	deadline  int64    // of a search that has to wait for its turn
 	needsLog  bool
 	awaits    bool // a read has met a slot that may be about to arrive
+
+	streamsKey bool // LongReplyOf has left elements in the state, so that the size of the reply is unknown
 }
 
 // Unchecked is the ACL version for a node's own requests, to which no rules apply.

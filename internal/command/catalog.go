@@ -44,6 +44,7 @@ func (t *versionTable) catalogCommands() []Spec {
 		spec(librariesCommand, 1, ReadOnly, cmdLibraries, "Returns all libraries."),
 		spec(repeatedCommand, -4, ReadOnly, t.scripts.cmdRepeated, "Finds out whether libraries have a change."),
 		spec(scriptCommand, 2, ReadOnly, cmdScriptText, "Returns the text of a script."),
+		recoverPopSpec,
 	}
 }
 

@@ -318,9 +318,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		Changed:            n.changed.fire,
 		Timings:            n.timings.group(n.bulk),
 		// Validate forwarded writes before logging them, because an invalid entry would stop every node.
-		Check: func(payload []byte) error {
-			return fsm.EachCall(payload, func(c fsm.Call) error { return table.CheckWrite(c.Args) })
-		},
+		Check: func(payload []byte) error { return fsm.EachCall(payload, table.CheckLogged) },
 		// The node must be fully assembled before the group runs, because the group calls into the server, which may
 		// use the node.
 		Begin: func(g *raftnode.Group) { tasks = n.assemble(g.Internal(), snapshots) },

@@ -83,7 +83,7 @@ func (ks *State) Hash(time int64) uint64 {
 // all databases are empty.
 func (ks *State) spacesSum() uint64 {
 	h := uint64(ks.nextSpace)
-	for i := range ks.DBs {
+	for i := range ks.DBs[:PopDB] { // that one is never flushed, and older releases lack it
 		h = h*layout.Golden + uint64(ks.DBs[i].Space)
 	}
 	return h

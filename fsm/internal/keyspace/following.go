@@ -51,7 +51,9 @@ func (ks *State) stagedBySpace(space uint32) *Database {
 }
 
 // everyDB returns all databases that may contain rows, including internal and staged ones.
-func (ks *State) everyDB() []Database { return slices.Concat(ks.DBs[:], ks.StagedDBs()) }
+func (ks *State) everyDB() []Database {
+	return slices.Concat(ks.DBs[:PopDB], ks.StagedDBs(), ks.DBs[PopDB:]) // digests depend on the positions
+}
 
 func (f *Following) encode() []byte {
 	b := []byte{0, 0}

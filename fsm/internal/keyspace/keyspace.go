@@ -24,11 +24,12 @@ const (
 	ScriptsDB    = Databases + 1
 	LibrariesDB  = Databases + 2
 	SystemDB     = Databases + 3 // ACL users, the lock on keys, and the queue of background tasks
-	AllDatabases = Databases + 4
+	PopDB        = Databases + 4 // the outcomes of routed pops, which are not part of the data set
+	AllDatabases = Databases + 5
 )
 
-// lastSpace is the last space that a FLUSHDB can assign. Above it are the first spaces of the internal
-// databases.
+// lastSpace is the limit of the spaces that a FLUSHDB can assign. The first spaces of the internal databases begin
+// there.
 const lastSpace = layout.PageBit - 5
 
 // Database describes one logical database. Its keys live in a physical keyspace, the space. FLUSHDB gives
@@ -127,6 +128,7 @@ func freshKeyspace() State {
 	ks.DBs[SessionDB].Space = lastSpace + 2
 	ks.DBs[ScriptsDB].Space = lastSpace + 3
 	ks.DBs[LibrariesDB].Space = lastSpace + 4
+	ks.DBs[PopDB].Space = lastSpace
 	return ks
 }
 
@@ -301,7 +303,7 @@ func (d *Database) count(row *layout.RowInfo, sign int64) {
 
 // Bytes returns the size of the data set: see layout.DataBytes.
 func (ks *State) Bytes() (n int64) {
-	for i := range ks.DBs {
+	for i := range ks.DBs[:PopDB] { // a pop must free memory
 		n += ks.DBs[i].Bytes
 	}
 	for _, d := range ks.StagedDBs() {

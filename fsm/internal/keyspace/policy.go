@@ -45,7 +45,7 @@ func (p Policy) LFU() bool { return p == AllKeysLFU || p == VolatileLFU }
 // MayEvict reports whether the policy may evict a row of a space. Pages and the rows of internal databases are never
 // evicted.
 func (p Policy) MayEvict(space uint32, row *datatype.Row) bool {
-	return p != NoEviction && space <= lastSpace && row.Kind != 0 && row.Kind != datatype.System &&
+	return p != NoEviction && space < lastSpace && row.Kind != 0 && row.Kind != datatype.System &&
 		(row.ExpireAt != 0 || !p.Volatile())
 }
 

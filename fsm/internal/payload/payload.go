@@ -15,7 +15,8 @@
 //	the calls, until the end of the payload: database, argument count and arguments
 //
 // From cluster version 6 on, a call's database is increased by keyspace.Databases times its unit.Mark. Reads are not
-// logged, so the first write of a transaction carries the mark that begins it.
+// logged, so the first write of a transaction carries the mark that begins it. From cluster version 7 on, it is
+// also increased by hasPopID if a PopID follows, as a string.
 package payload
 
 import (
@@ -148,7 +149,12 @@ func appendWrites(dst []byte, req *Content, long *[]longArg) []byte {
 		if c.Read {
 			continue
 		}
-		dst = binary.AppendUvarint(dst, uint64(c.DB)+uint64(position)*keyspace.Databases)
+		number := uint64(c.DB) + uint64(position)*keyspace.Databases
+		if id := c.Internal.Pop; id != nil {
+			dst = id.Append(append(binary.AppendUvarint(dst, number+hasPopID), popIDBytes))
+		} else {
+			dst = binary.AppendUvarint(dst, number)
+		}
 		position = min(position, unit.Continues)
 		dst = binary.AppendUvarint(dst, uint64(len(c.Args)))
 		for _, arg := range c.Args {
@@ -171,6 +177,9 @@ func writesSize(calls []Call, withoutLong bool) (size int) {
 			continue
 		}
 		size += numberMax * (2 + len(calls[i].Args))
+		if calls[i].Internal.Pop != nil {
+			size += 1 + popIDBytes
+		}
 		for _, arg := range calls[i].Args {
 			if !withoutLong || len(arg) < LongArgMin {
 				size += len(arg)
@@ -385,7 +394,13 @@ func (d *Decoder) decodeCall(c *Call) (ok bool, err error) {
 	if len(d.rest) == 0 {
 		return false, nil
 	}
-	number, err := d.Number(uint64(unit.BeginsIn(slots.Home)+1)*keyspace.Databases - 1)
+	numberMax := uint64(unit.BeginsIn(slots.Home)+1)*keyspace.Databases - 1
+	number, err := d.Number(hasPopID + numberMax)
+	c.Internal.Pop = nil
+	if number > numberMax {
+		c.Internal.Pop, err = d.takePopID(number)
+		number -= hasPopID
+	}
 	if err != nil {
 		return false, err
 	}
@@ -479,6 +494,7 @@ type Call struct {
 	// Internal is for Redoubt's own server, and may change in any release.
 	Internal struct {
 		Unit unit.Mark // ignored in an Atomic request
+		Pop  *PopID    // if not nil, the log records the reply
 	}
 }
 

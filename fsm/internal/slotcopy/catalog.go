@@ -85,7 +85,30 @@ func (e *exporter) programs() {
 	send(keyspace.LibrariesDB, opLibrary, catalog.IsLibrary)
 }
 
-// mergeCatalog executes a record for sessions, scripts or libraries.
+// pops sends the records of the routed pops in the slots, so that their routers can recover them from the target.
+func (e *exporter) pops() {
+	e.compare(databaseRows(keyspace.PopDB), func(before, now storedRow) bool {
+		if !now.exists() || e.same(before, now) {
+			return true
+		}
+		stored := e.whole(now).Value
+		if p, ok := catalog.ParsePop(stored); ok && e.round.Range.Has(p.Slot) {
+			_, name := e.split(now)
+			e.add(pieceRecord{op: opPop, key: name, value: stored})
+		}
+		return e.pulse()
+	})
+}
+
+func (im *importer) mergePop(name, stored []byte) (valid bool) {
+	p, ok := catalog.ParsePop(stored)
+	if own := catalog.FindPop(im.target.Catalog(), name); ok && own.Admits(p.Sequence) {
+		im.target.PutPop(name, p)
+	}
+	return ok
+}
+
+// mergeCatalog executes a record for sessions, scripts, libraries or pops.
 func (im *importer) mergeCatalog(r *pieceRecord) error {
 	valid := false
 	switch r.op {
@@ -93,6 +116,8 @@ func (im *importer) mergeCatalog(r *pieceRecord) error {
 		valid = im.mergeSession(r.key, r.value, int64(r.number))
 	case opSessionNames:
 		valid = im.role != OwnCatalog || im.keepSessions(r.value)
+	case opPop:
+		valid = im.mergePop(r.key, r.value)
 	case opScript:
 		valid = catalog.MergeScript(im.target.Catalog(), r.key, r.value)
 	case opLibrary:

@@ -40,6 +40,7 @@ func (s *Snapshot) Export(r Round, send func(piece []byte) error) (Tally, error)
 		}
 		e.sessions()
 		e.programs()
+		e.pops()
 		e.compare(slotRows(r.Range), func(before, now storedRow) bool { return e.key(before, now) && e.pulse() })
 		e.flush()
 	})

@@ -38,6 +38,7 @@ const (
 	opSessionNames                    // deletes the sessions whose names have none of these hashes
 	opScript                          // adds a script
 	opLibrary                         // adds a library
+	opPop                             // stores the record of a routed pop, unless the target has a later one
 )
 
 const (

@@ -59,6 +59,8 @@ type Target interface {
 	Catalog() catalog.Rows
 	// PutSession stores the row of a session, within the limit on their number.
 	PutSession(name []byte, row datatype.Row)
+	// PutPop stores the record of a routed pop, within the limit on their size.
+	PutPop(name []byte, p catalog.Pop)
 	// EachSession calls fn with the name of each session, which is valid until fn returns.
 	EachSession(fn func(name []byte))
 }

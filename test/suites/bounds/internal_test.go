@@ -53,6 +53,7 @@ var internalCases = []internalCase{
 	{call: "REMEMBERSCRIPT return", kinds: "keys"},
 	{call: "NODE|NOWRITES EVAL return", kinds: "keys"},
 	{call: "NODE|CLAIM name 1 0 user", kinds: "keys"},
+	{call: "NODE|RECOVER record01sequence00", kinds: "keys"},
 	{call: "NODE|SESSIONS", kinds: "keys"},
 	{call: "NODE|BIRTHS name", kinds: "keys"},
 	{call: "NODE|LIBRARIES", kinds: "keys"},
