@@ -57,6 +57,8 @@ type Batch struct {
 	Slot      uint16
 	HasSlot   bool
 	Census    []byte
+	Allowance int64
+	Awaited   []byte
 
 	Replies [][]byte // by RESP3; long ones may be abridged
 	Outcome string   // why not all calls were executed
@@ -68,7 +70,7 @@ func (b *Batch) Request() (*fsm.Request, error) {
 	if b.Calls != nil {
 		calls = slices.Clone(b.Calls)
 	}
-	return &fsm.Request{
+	req := &fsm.Request{
 		Calls:     calls,
 		Atomic:    b.Atomic,
 		Watched:   b.Watched,
@@ -78,7 +80,10 @@ func (b *Batch) Request() (*fsm.Request, error) {
 		Slot:      b.Slot,
 		HasSlot:   b.HasSlot,
 		Census:    b.Census,
-	}, err
+	}
+	req.Internal.Allowance = b.Allowance
+	req.Internal.Awaited = b.Awaited
+	return req, err
 }
 
 // Logs returns the recorded logs.

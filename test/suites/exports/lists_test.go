@@ -2,7 +2,6 @@ package exports
 
 import (
 	"encoding/json"
-	"flag"
 	"maps"
 	"os"
 	"path/filepath"
@@ -11,35 +10,30 @@ import (
 	"strings"
 	"testing"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/test/firstrelease"
 	"redoubt/test/nodetest"
 )
 
-// These files list what the last release exports, so that comparing with it needs no git history.
+// These files list what release 0.10.0 exports, so that comparing with it needs no git history.
 const (
 	apiList      = "testdata/api.txt"      // see module.api
 	surfaceList  = "testdata/surface.txt"  // see module.surface
 	operatorList = "testdata/operator.txt" // see operatorNames
 )
 
-var writeLists = flag.Bool("write", false, "write the lists in testdata from the sources of the last release")
-
-// TestListsMatchLastRelease keeps the lists from being adapted to a change.
-func TestListsMatchLastRelease(t *testing.T) {
-	sources := firstrelease.Last.Sources(t)
+// TestListsMatchRelease keeps the lists from being adapted to a change.
+func TestListsMatchRelease(t *testing.T) {
+	listed := firstrelease.LastBefore(gate.Units)
+	sources := listed.Sources(t)
 	released := loadModule(t, sources)
 	for path, want := range map[string][]string{
 		apiList:      promised(released.api(), readList(t, apiList)),
 		surfaceList:  slices.Sorted(maps.Keys(released.surface())),
 		operatorList: operatorNames(t, sources),
 	} {
-		if *writeLists {
-			if err := os.WriteFile(path, []byte(strings.Join(want, "\n")+"\n"), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
 		if !slices.Equal(readList(t, path), want) {
-			t.Errorf("%s is not the list of release %s", path, firstrelease.Last.Name)
+			t.Errorf("%s is not the list of release %s", path, listed.Name)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"redoubt/test/nodetest"
 )
 
-// TestAPIOfLastRelease compares what the packages outside of internal export with what they did in the last release.
+// TestAPIOfLastRelease compares what the packages outside of internal export with what they did in release 0.10.0.
 func TestAPIOfLastRelease(t *testing.T) {
 	now := loadModule(t, nodetest.Root())
 	for _, line := range breaks(readList(t, apiList), now) {

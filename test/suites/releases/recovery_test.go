@@ -79,7 +79,11 @@ func TestTokenRewindsReleasedCluster(t *testing.T) {
 // The first founder restores, and needs the holdings of the upgraded nodes for that.
 func TestReleaseRewindsAmongUpgradedNodes(t *testing.T) {
 	t.Parallel()
-	c, _ := startRelease(t, firstrelease.Last, "--archive", t.TempDir(), "--self-heal")
+	firstrelease.EachSince(t, gate.Epochs, testReleaseRewindsAmongUpgradedNodes)
+}
+
+func testReleaseRewindsAmongUpgradedNodes(t *testing.T, r firstrelease.Release) {
+	c, _ := startRelease(t, r, "--archive", t.TempDir(), "--self-heal")
 	before := makeMistake(t, c.Leader(t))
 	for _, p := range c {
 		p.Kill()
