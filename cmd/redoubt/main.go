@@ -6,12 +6,14 @@ import (
 
 	"redoubt/internal/operator/cli"
 	"redoubt/internal/system/osenv"
+	"redoubt/internal/system/process"
 )
 
 // Set by the linker in releases: see the Makefile.
 var version, commit, date string
 
 func main() {
+	process.HideSecrets()
 	stamp := cli.Stamp{Version: version, Commit: commit, Date: date}
 	os.Exit(cli.MainAs(os.Args[0], osenv.System, stamp, os.Args[1:]))
 }
