@@ -256,6 +256,7 @@ func Lock(fs vfs.FS, rand func() uint64, root string) (*Dir, error) {
 		return nil, fmt.Errorf("data directory %s is in use by another process: stop that one, "+
 			"or choose another directory: %w", d.root, err)
 	}
+	d.makePrivate()
 	if err := d.resume(); err != nil {
 		return nil, errors.Join(fmt.Errorf("complete the recovery of %s: %w", d.root, err), d.lock.Close())
 	}
