@@ -114,6 +114,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 	s.recorder.Stalls = s.extensions.Internal().Stalls
 	s.recorder.Audit.Logger = cfg.Logger.Named("audit")
 	s.users.Denials.Audit = &s.recorder.Audit
+	s.users.Denials.Users = s.users.Current
 	s.cursors = cursors.New(s.resources.Limits.Budget)
 	s.broker = broker.New(engine.Broadcast, s.extensions.Deliveries(), &s.modes.Sentinel)
 	s.contention = newContention(engine.Broadcast, s.isLeading)
@@ -181,6 +182,8 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		Encodes:  unwrapped,
 		Measures: measures,
 		Settings: s.settings,
+
+		IsParameter: func(name string) bool { return s.params.Has(name) },
 	}
 	s.home = backend.NewHome(backend.HomeConfig{
 		Context:    s.ctx,

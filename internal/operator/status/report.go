@@ -112,6 +112,9 @@ func formatSettings(reply any, _ bool) (text string) {
 	return text
 }
 
+// setsParameters matches the commands whose arguments stay out of a report, since a misspelt name hides no password.
+var setsParameters = regexp.MustCompile(`(?i)^(CONFIG|SENTINEL) SET$`)
+
 // formatCalls formats the entries of a command log. The client, and the phase of a slow wait, follow the call.
 func formatCalls(reply any, withArguments bool) (text string) {
 	entries, _ := redis.Values(reply, nil)
@@ -122,6 +125,8 @@ func formatCalls(reply any, withArguments bool) (text string) {
 		rest, _ := redis.Scan(fields, &id, &at, &micros, &call)
 		if !withArguments {
 			call = call[:min(1, len(call))]
+		} else if len(call) > 2 && setsParameters.MatchString(call[0]+" "+call[1]) {
+			call = call[:2]
 		}
 		text += fmt.Sprintf("%s %v %q %q\n", time.Unix(at, 0).UTC().Format(time.RFC3339),
 			time.Duration(micros)*time.Microsecond, call, rest)
@@ -130,14 +135,20 @@ func formatCalls(reply any, withArguments bool) (text string) {
 }
 
 func formatDenials(reply any, withArguments bool) (text string) {
+	const omitted = "(omitted)"
 	entries, _ := redisreply.ToFieldsList(reply, nil)
 	for _, e := range entries {
-		object := "(omitted)" // a key or a channel
+		object := omitted // a key or a channel
 		if withArguments || e.Text("reason") == "command" {
 			object = e.Text("object")
 		}
+		user, client := e.Text("username"), e.Text("client-info")
+		if e.Text("reason") == "auth" || e.Text("reason") == "tls-cert" { // it may be a password in the wrong place
+			client = strings.TrimSuffix(client, " user="+user) // as an HTTP client has it
+			user = omitted
+		}
 		text += fmt.Sprintf("count=%d age=%ss reason=%s object=%q user=%q client=%q\n", e.Number("count"),
-			e.Text("age-seconds"), e.Text("reason"), object, e.Text("username"), e.Text("client-info"))
+			e.Text("age-seconds"), e.Text("reason"), object, user, client)
 	}
 	return text
 }

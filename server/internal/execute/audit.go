@@ -44,7 +44,7 @@ func (c *Client) auditIntent(e *commands.Entry, db int, args [][]byte, actAs str
 	event := c.attribute(auditlog.Event{
 		ID:      log.NextID(),
 		DB:      db,
-		Call:    auditlog.Format(e.Spec.WithoutSecrets(args)),
+		Call:    c.formatAudited(e.Spec, args),
 		Outcome: auditlog.Intent,
 	})
 	event.User = cmp.Or(actAs, event.User)
@@ -56,6 +56,20 @@ func (c *Client) auditIntent(e *commands.Entry, db int, args [][]byte, actAs str
 	if len(c.intents)%auditBurst == 0 {
 		c.syncAudit()
 	}
+}
+
+// formatAudited returns a call without its secrets. The value of an unknown setting counts as one, since the name may
+// be a misspelt masterauth.
+func (c *Client) formatAudited(spec *command.Spec, args [][]byte) string {
+	shown := slices.Clone(spec.WithoutSecrets(args))
+	if spec.Name == "CONFIG SET" || spec.Name == "SENTINEL SET" {
+		for i := -spec.Arity - 1; i < len(args); i += 2 { // the shortest call ends with a value
+			if !c.Config.IsParameter(string(args[i-1])) {
+				shown[i] = []byte(command.Redacted)
+			}
+		}
+	}
+	return auditlog.Format(shown)
 }
 
 // auditSegment announces the audited calls that a segment passes to the engine.

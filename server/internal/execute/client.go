@@ -38,6 +38,8 @@ type Config struct {
 	Measures bool
 	// Settings holds this node's dynamic settings.
 	Settings dynamic.Values
+	// IsParameter reports whether CONFIG knows a name.
+	IsParameter func(name string) bool
 }
 
 // Frontend supplies a Client's calls and receives its replies.

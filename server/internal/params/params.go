@@ -110,6 +110,9 @@ func New(lists ...[]Parameter) *Table {
 	return t
 }
 
+// Has reports whether a parameter has this name or alias, in any case.
+func (t *Table) Has(name string) bool { return t.byName[strings.ToLower(name)] != nil }
+
 // Describe returns the current name of a parameter, or "" if it is unknown, and whether the parameter changes how
 // the server works. For a fixed parameter it may return the reason.
 func (t *Table) Describe(name string) (current string, hasEffect bool, whyFixed string) {

@@ -106,6 +106,9 @@ func auditsCommandTable(t *testing.T, d *deployment) {
 			wantAudit(t, d, c)
 		case spec.Name == "RAFT JOIN":
 			wantAudit(t, d, c, "ann: RAFT JOIN: denied 1")
+		case spec.Name == "CONFIG SET", spec.Name == "SENTINEL SET":
+			shown := strings.Join(call[:len(call)-4], " ") + " -x (redacted) -x (redacted)"
+			wantAudit(t, d, c, auditedAs(shown, "failed")...)
 		case err != nil:
 			wantAudit(t, d, c, auditedAs(strings.Join(call, " "), "failed")...)
 		default:
@@ -129,12 +132,14 @@ func auditsAllPaths(t *testing.T, d *deployment) {
 	c.must("FLUSHALL")
 	c.wantError("ERR", "ACL", "SETUSER", "bob", "on", ">hunter2", "hunter2", "(~a +get)")
 	c.must("CONFIG", "SET", "masterauth", "hunter2")
+	c.wantError("ERR", "CONFIG", "SET", "TIMEOUT", "0", "masterauht", "hunter2")
 	c.must("CONFIG", "SET", "audit-log", "yes")
 	c.wantExec("[OK [1 0]]", []string{"ACL", "LOG", "RESET"}, []string{"EVAL", "return {1, 0}", "1", key})
 	wantAudit(t, d, c, slices.Concat(
 		auditedAs("FLUSHALL", "ok"),
 		auditedAs(`ACL SETUSER bob on (redacted) (redacted) "(~a +get)"`, "failed"),
 		auditedAs("CONFIG SET masterauth (redacted)", "ok"),
+		auditedAs("CONFIG SET TIMEOUT 0 masterauht (redacted)", "failed"),
 		auditedAs("CONFIG SET audit-log yes", "ok"),
 		auditedAs("ACL LOG RESET", "ok"))...)
 
@@ -163,13 +168,16 @@ func auditsAllPaths(t *testing.T, d *deployment) {
 }
 
 func auditsDenials(t *testing.T, d *deployment) {
-	d.dial(t, 0).must("ACL", "SETUSER", "eve", "on", "nopass", "+get")
+	d.dial(t, 0).must("ACL", "SETUSER", "eve", "on", "nopass", "+get", "+publish")
 	c := dialUnaudited(t, d)
 	c.must("AUTH", "eve", "any")
-	c.wantError("NOPERM", "GET", d.key("k"))
+	c.wantError("NOPERM", "GET", d.key("hunter2"))
+	c.wantError("NOPERM", "PUBLISH", "hunter2", "text")
 	c.wantError("NOPERM", "FLUSHALL")
 	c.wantError("WRONGPASS", "AUTH", "ann", "hunter22")
-	wantAudit(t, d, c, "eve: GET: denied 1", "eve: FLUSHALL: denied 1", "ann: AUTH: denied 1")
+	c.wantError("WRONGPASS", "AUTH", "hunter2", "ann")
+	wantAudit(t, d, c, "eve: GET: denied 1", "eve: PUBLISH: denied 1", "eve: FLUSHALL: denied 1",
+		"ann: AUTH: denied 1", "(unknown user): AUTH: denied 1")
 }
 
 func TestAuditOfUncertainCall(t *testing.T) {

@@ -34,6 +34,8 @@ func TestSupportReportWithoutMajority(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		c := harness.StartCluster(t)
 		c[0].MustDo("CONFIG", "SET", "slowlog-log-slower-than", "0", "masterauth", "hunter2")
+		harness.WantRefusal(t, "Unknown option")(c[0].Do("CONFIG", "SET", "masterauht", "hunter2"))
+		harness.WantRefusal(t, "WRONGPASS")(c[0].Do("AUTH", "hunter2", "default"))
 		c[0].MustDo("SET", "private-key", "private-value")
 		c[1].Kill()
 		c[2].Kill()

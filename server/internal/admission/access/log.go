@@ -28,8 +28,9 @@ const (
 
 // Log holds the calls that this node has denied, newest first, for ACL LOG. It is safe for concurrent use.
 type Log struct {
-	Audit *auditlog.Log // also gets the denials; may be nil
-	max   atomic.Int64  // entries, acllog-max-len
+	Audit *auditlog.Log     // also gets the denials; may be nil
+	Users func() *acl.Users // required with Audit
+	max   atomic.Int64      // entries, acllog-max-len
 
 	mu      sync.Mutex
 	entries []*entry
@@ -56,17 +57,7 @@ func (l *Log) Count(reason acl.Reason) int64 { return l.counts[reason].Load() }
 // database, and client is a line of CLIENT LIST.
 func (l *Log) Add(reason acl.Reason, context, call, object, user, client string) {
 	if l.Audit != nil {
-		_, addr, _ := strings.Cut(client, " addr=")
-		addr, _, _ = strings.Cut(addr, " ")
-		l.Audit.Aggregate(auditlog.Event{
-			User:    user,
-			Addr:    addr,
-			Call:    strings.ToUpper(call),
-			Context: context,
-			Outcome: auditlog.Denied,
-			Reason:  reason.String(),
-			Object:  object,
-		})
+		l.audit(reason, context, call, object, user, client)
 	}
 	now := time.Now()
 	d := entry{
@@ -96,6 +87,28 @@ func (l *Log) Add(reason acl.Reason, context, call, object, user, client string)
 	l.nextID++
 	l.entries = slices.Insert(l.entries, 0, &d)
 	l.entries = l.entries[:min(int64(len(l.entries)), l.max.Load())]
+}
+
+// audit writes a denial to the process log, which more people read than ACL LOG. It omits the names of keys and
+// channels, which are often tokens, and those of unknown users, which are often passwords in the wrong place.
+func (l *Log) audit(reason acl.Reason, context, call, object, user, client string) {
+	if reason == acl.DeniedKey || reason == acl.DeniedChannel {
+		object = ""
+	}
+	if isLogin := reason == acl.DeniedAuth || reason == acl.DeniedCertificate; isLogin && l.Users().Find(user) == nil {
+		user = "(unknown user)"
+	}
+	_, addr, _ := strings.Cut(client, " addr=")
+	addr, _, _ = strings.Cut(addr, " ")
+	l.Audit.Aggregate(auditlog.Event{
+		User:    user,
+		Addr:    addr,
+		Call:    strings.ToUpper(call),
+		Context: context,
+		Outcome: auditlog.Denied,
+		Reason:  reason.String(),
+		Object:  object,
+	})
 }
 
 // Reset removes all entries.
