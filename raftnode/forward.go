@@ -48,7 +48,8 @@ const (
 //   - If acknowledgements stop advancing for resendTicks, the follower resends all unacknowledged proposals that are
 //     still pending.
 //   - A proposal that has timed out is no longer resent, which would leave a permanent gap. Each frame therefore
-//     carries a base, below which the leader stops waiting for missing sequence numbers.
+//     carries a base, below which the leader stops waiting for missing sequence numbers. The base only passes a gap
+//     once everything before it is acknowledged, since an awaited proposal that the leader skipped would wait forever.
 //   - A leader that has queued forwardedMax bytes ignores further frames. They are resent later, which provides
 //     backpressure.
 //   - A deposed leader drops the forwarded proposals in its queue. The follower resubmits them once it has applied an
@@ -65,6 +66,7 @@ type forwarder struct {
 	acked uint64 // the leader has all proposals before this one
 	next  uint64 // follows the last proposal that was sent
 	quiet int    // ticks spent waiting for an acknowledgement since the last retransmission
+	gap   uint64 // follows the last retransmission if that ended at a gap, and is 0 otherwise
 }
 
 func (f *forwarder) wire(g *Group) {
@@ -80,6 +82,7 @@ func (f *forwarder) newTerm() {
 	f.acked = 0
 	f.next = 0
 	f.quiet = 0
+	f.gap = 0
 }
 
 // forward sends new proposals, which have consecutive sequence numbers.
@@ -118,26 +121,28 @@ func (f *forwarder) tick() {
 	}
 	f.quiet++
 	if f.quiet >= resendTicks {
-		f.pending.inspect(f.resend)
+		f.pending.inspect(func(pending []*Proposal) {
+			if runs, bytes := f.unacked(pending); f.quiet >= resendTicks+bytes/resendBytes {
+				f.resend(runs)
+			}
+		})
 	}
 }
 
-func (f *forwarder) resend(pending []*Proposal) {
-	runs, bytes := f.unacked(pending)
-	if f.quiet < resendTicks+bytes/resendBytes {
-		return
-	}
+// resend sends the first run of unacknowledged proposals again. The next one follows its acknowledgement.
+func (f *forwarder) resend(runs [][]*Proposal) {
 	f.quiet = 0
+	f.gap = 0
 	if len(runs) == 0 { // the missing proposals have timed out
 		f.base = 0
 		f.acked = 0
 		return
 	}
 	f.base = runs[0][0].seq
-	for _, batch := range runs {
-		f.base = max(f.base, batch[0].seq)
-		f.send(batch)
+	if len(runs) > 1 {
+		f.gap = f.base + uint64(len(runs[0]))
 	}
+	f.send(runs[0])
 }
 
 // unacked returns this term's pending proposals that the leader may lack, as runs of consecutive sequence numbers, and
@@ -162,6 +167,12 @@ func (f *forwarder) handleAck(_, term, origin, next uint64) {
 	if term == f.state.term && origin == f.peers.process.run && next > f.acked && next <= f.next {
 		f.acked = next
 		f.quiet = 0
+	}
+	if f.gap != 0 && f.acked >= f.gap && f.state.followsLeader() {
+		f.pending.inspect(func(pending []*Proposal) {
+			runs, _ := f.unacked(pending)
+			f.resend(runs)
+		})
 	}
 }
 

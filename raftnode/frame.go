@@ -60,6 +60,7 @@ const (
 	frameHistory          = 39 // a history.Report
 	frameHistoryAsk       = 40 // likewise, and the receiver answers with its own
 	frameHint             = 41 // see Internal.HintLeader
+	frameAwaiting         = 42 // whether the sender has an awaited proposal: see logRetention
 )
 
 // frameHandlers returns the handlers by kind of frame.
@@ -105,6 +106,7 @@ func (g *Group) frameHandlers() []frameHandler {
 		frameHistory:          g.forks.receiveReport,
 		frameHistoryAsk:       g.forks.receiveRequest,
 		frameHint:             offLoop(g.receiveHint),
+		frameAwaiting:         oneNumber(l.retention.handleAwaiting),
 	}
 }
 

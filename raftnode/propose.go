@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/system/failpoint"
 	"redoubt/raftnode/internal/batching"
 	"redoubt/raftnode/transport"
@@ -91,8 +92,10 @@ func (q *queuedProposal) calls() int {
 // delay.
 //
 // If a proposal times out, the error depends on where it is. A queued proposal is not in the log and fails with
-// ErrNoLeader, which is safe to retry. A pending one may yet commit and fails with ErrUncertain. Installing a snapshot
-// also fails all pending proposals with ErrUncertain, because the skipped entries may include them.
+// ErrNoLeader, which is safe to retry. A pending one may yet commit and fails with ErrUncertain, unless its result is
+// irreplaceable: see Proposal.Awaited. Installing a snapshot fails all pending proposals with ErrUncertain, because the
+// skipped entries may include them. While a proposal is awaited, the other nodes therefore keep the log for this one:
+// see logRetention.
 //
 // The loop owns the proposer. The pendingSet is shared with the applier and has its own mutex.
 type proposer struct {
@@ -111,6 +114,7 @@ type proposer struct {
 	forwarded int              // about the memory that other nodes' proposals take in the queue
 	movedAt   time.Duration    // when the last round left the queue
 	nextSeq   uint64
+	awaiting  bool   // the other nodes were last told that a pending proposal is awaited
 	buffer    []byte // for the entries of the next round; raft copies them
 	batching  batching.Policy
 }
@@ -135,6 +139,8 @@ func (p *proposer) enqueue(proposals []*Proposal, now time.Duration) {
 	p.queue = slices.Grow(p.queue, len(proposals))
 	for _, one := range proposals {
 		one.since = now
+		one.slow = false
+		one.waitedForLeader = false
 		p.queue = append(p.queue, queuedProposal{local: one, payload: one.Payload, rest: one.Rest})
 	}
 }
@@ -215,9 +221,7 @@ func (p *proposer) proposeRound(entriesMax int) (size int, accepted bool) {
 	// No entry can be applied before the loop handles the next Ready, so the proposals are registered in time.
 	for _, it := range round {
 		if it.local != nil {
-			it.local.seq = p.nextSeq
-			it.local.term = p.state.term
-			p.pending.add(it.local)
+			p.addPending(it.local)
 		} else {
 			p.forwarded -= it.size() + forwardedCallBytes
 		}
@@ -228,6 +232,21 @@ func (p *proposer) proposeRound(entriesMax int) (size int, accepted bool) {
 	clear(round) // or the queue would retain their payloads
 	p.queue = p.queue[n:]
 	return size, true
+}
+
+// addPending gives a proposal that leaves the queue its identity in the log.
+func (p *proposer) addPending(one *Proposal) {
+	one.seq = p.nextSeq
+	one.term = p.state.term
+	if one.Awaited != nil && !p.awaiting {
+		p.reportAwaiting(true)
+	}
+	p.pending.add(one)
+}
+
+func (p *proposer) reportAwaiting(awaiting bool) {
+	p.awaiting = awaiting
+	p.peers.sendAll(transport.Control, encodeNumbers(frameAwaiting, uint64(boolBit(awaiting))))
 }
 
 // encode divides a round of the given size and number of calls into entries with about equally many calls. They are
@@ -279,10 +298,8 @@ func (p *proposer) forwardQueued() {
 	batch := make([]*Proposal, 0, len(p.queue))
 	for _, it := range p.queue {
 		one := it.local // a follower queues only its own proposals: see dropForwarded
-		one.seq = p.nextSeq
-		one.term = p.state.term
+		p.addPending(one)
 		p.nextSeq++
-		p.pending.add(one)
 		batch = append(batch, one)
 	}
 	p.queue = nil
@@ -338,8 +355,9 @@ func (p *proposer) dropAbandoned() {
 		if one == nil || one.Abandoned == nil {
 			return false
 		}
-		onTime := p.state.lead != raft.None && one.since >= leaderSince &&
-			now-max(one.since, p.movedAt) < abandonedAfter
+		hadLeader := p.state.lead != raft.None && one.since >= leaderSince
+		one.waitedForLeader = !hadLeader && now-one.since >= p.time.election()/2 // a transfer takes less
+		onTime := hadLeader && now-max(one.since, p.movedAt) < abandonedAfter
 		if onTime || !one.Abandoned() {
 			return false
 		}
@@ -372,10 +390,30 @@ func (p *proposer) tick() {
 		it.local.finish(ErrNoLeader)
 		return true
 	})
-	for _, one := range p.pending.takeAll(func(one *Proposal) bool { return p.timedOut(one.since) }) {
+	p.expirePending()
+	p.forwards.tick()
+}
+
+// expirePending fails the pending proposals that have waited too long, except for those that are awaited.
+func (p *proposer) expirePending() {
+	now, awaiting := p.time.now(), false
+	expired := p.pending.takeAll(func(one *Proposal) bool {
+		if !one.slow && now-one.since >= load.AwaitedAfter && one.Abandoned != nil {
+			one.slow = true
+			one.Abandoned() // only a client that is seen to wait can give up, should the proposal be queued again
+		}
+		if p.timedOut(one.since) && (one.Awaited == nil || !one.Awaited()) {
+			return true
+		}
+		awaiting = awaiting || one.Awaited != nil
+		return false
+	})
+	for _, one := range expired {
 		one.finish(ErrUncertain)
 	}
-	p.forwards.tick()
+	if awaiting || p.awaiting {
+		p.reportAwaiting(awaiting)
+	}
 }
 
 func (p *proposer) newTerm() {
@@ -408,9 +446,12 @@ type Proposal struct {
 	Context any
 	// Client identifies the client that waits for the answer; 0 means none. The group does not use it.
 	Client uint64
-	// Abandoned reports that the client no longer waits for the outcome, and so may send the same request again. A
-	// proposal that is still queued is then not logged. It must not block. nil means that the client always waits.
+	// Abandoned reports that the proposal is no longer wanted. One that is still queued is then not logged. It must not
+	// block, and may call WaitedForLeader. nil means that the proposal is always wanted.
 	Abandoned func() bool
+	// Awaited is set if the result cannot be obtained again, like an element that was removed. While it reports true, a
+	// proposal that may be in the log does not time out. It must not block.
+	Awaited func() bool
 	// LargeResult indicates that the result may take much memory, however short the payload is. Only a few entries with
 	// such proposals are applied before their proposers get the results.
 	LargeResult bool
@@ -423,6 +464,9 @@ type Proposal struct {
 	done      chan struct{}
 	then      func(error) // receives the outcome instead of done: see ProposeAsync
 	stats     *Stats      // counts the outcome
+
+	slow            bool // it has been pending after load.AwaitedAfter
+	waitedForLeader bool
 }
 
 // NewProposal returns an empty proposal.
@@ -432,6 +476,9 @@ func NewProposal() *Proposal {
 
 // Size returns how many bytes are logged.
 func (p *Proposal) Size() int { return len(p.Payload) + sizeOf(p.Rest) }
+
+// WaitedForLeader reports whether the proposal was held up by an election or an outage.
+func (p *Proposal) WaitedForLeader() bool { return p.waitedForLeader }
 
 func (p *Proposal) calls() int { return max(1, p.Calls) }
 

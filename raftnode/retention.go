@@ -37,6 +37,10 @@ const (
 // would need another snapshot, and on a busy cluster it would never catch up. Snapshot receivers are therefore tracked
 // until they have caught up. The leader also reports them to the other nodes, which retain the same entries in case
 // leadership changes.
+//
+// A node computes the results of its proposals when it applies them, so a snapshot would lose the elements that its
+// clients have popped. A node therefore tells all others, on each tick, while it has a pending Proposal.Awaited. If it
+// falls behind or is cut off meanwhile, the log is kept for it up to retainMax and half of the disk space.
 type logRetention struct {
 	shared
 	state                *raftState
@@ -48,8 +52,9 @@ type logRetention struct {
 	keep                 func() (after uint64, limit int64) // see Config.KeepLog
 
 	receivers    map[uint64]receiver
-	ledFrom      uint64        // the entry before this node's log when it became the leader
-	awayReported time.Duration // when inactive members were last reported
+	awaiting     map[uint64]time.Duration // when a member last reported an awaited proposal
+	ledFrom      uint64                   // the entry before this node's log when it became the leader
+	awayReported time.Duration            // when inactive members were last reported
 }
 
 func (r *logRetention) wire(g *Group) {
@@ -64,6 +69,7 @@ func (r *logRetention) wire(g *Group) {
 		freeBytes:  g.cfg.Room,
 		keep:       g.cfg.KeepLog,
 		receivers:  map[uint64]receiver{},
+		awaiting:   map[uint64]time.Duration{},
 	}
 }
 
@@ -73,8 +79,26 @@ type receiver struct {
 	at    time.Duration // when the leader last reported it
 }
 
-func (r *logRetention) becameLeader()    { r.ledFrom = firstIndex(r.log) - 1 }
-func (r *logRetention) forget(id uint64) { delete(r.receivers, id) }
+func (r *logRetention) becameLeader() { r.ledFrom = firstIndex(r.log) - 1 }
+
+func (r *logRetention) forget(id uint64) {
+	delete(r.receivers, id)
+	delete(r.awaiting, id)
+}
+
+// handleAwaiting records whether a member has an awaited proposal.
+func (r *logRetention) handleAwaiting(from, awaiting uint64) {
+	delete(r.awaiting, from)
+	if awaiting != 0 && r.peers.isMember(from) {
+		r.awaiting[from] = r.time.now()
+	}
+}
+
+// isAwaiting reports whether a member had an awaited proposal when it was last heard from.
+func (r *logRetention) isAwaiting(id uint64) bool {
+	at, reported := r.awaiting[id]
+	return reported && r.state.heard[id] <= at+r.time.election()
+}
 
 // transferStarted records that a snapshot is being sent. A former leader's snapshot may still be in flight, so the
 // entries that follow it are retained too, unless they are already truncated.
@@ -182,6 +206,9 @@ func (r *logRetention) retained(id uint64, size int64) int64 {
 	switch r.ownSpace() {
 	case SpaceOK:
 		between = max(between, r.burstBytes)
+		if r.isAwaiting(id) {
+			limit = max(limit, min(r.freeBytes(), retainMax))
+		}
 	case SpaceNone:
 		limit = 0
 	}
