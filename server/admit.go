@@ -31,12 +31,15 @@ func (s *session) admitFirst(args [][]byte) *commands.Entry {
 	}
 	if e == nil && (s.gateway.awaitVersionAfter(s.Life.Ctx, &refusal) || s.reconsider(refusal)) {
 		e, refusal = s.admit(args)
-		s.Leaving = s.Leaving || e != nil && s.Life.HasGivenUp()
+		if e != nil && command.IsPop(args) && s.Life.HasLeft() {
+			s.Out.Flush()
+			s.Desert()
+		}
 	}
 	if e == nil {
 		e, refusal = s.readmitSubscription(args, refusal)
 	}
-	if s.Leaving { // the user was deleted, or the client has disconnected
+	if s.Leaving { // the user was deleted
 		return nil
 	}
 	if e == nil {

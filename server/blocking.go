@@ -124,7 +124,9 @@ func (s *session) awaitReply(w *blocking.Waiter, deadline time.Time, waiting fun
 	asleep := s.clock.now()
 	reply, gone := w.Await(deadline)
 	s.work.Begun += s.clock.now() - asleep // the statistics do not count the time spent waiting
-	s.Leaving = s.Leaving || gone
+	if gone {
+		s.Desert()
+	}
 	return reply
 }
 
@@ -159,7 +161,7 @@ func (c *blockedCall) ReadLatest(call fsm.Call) (resp.Reply, error) {
 }
 
 // HasLeft is part of blocking.Client.
-func (c *blockedCall) HasLeft() bool { return c.session.Life.HasGivenUp() }
+func (c *blockedCall) HasLeft() bool { return c.session.Life.HasLeft() }
 
 func (c *blockedCall) submit(req *fsm.Request) ([]resp.Reply, error) {
 	c.session.Describe(req)

@@ -99,8 +99,8 @@ func (s *Server) Guest(from net.Addr) (*Caller, error) {
 	return c, nil
 }
 
-// Until sets the context of the client's request. A call that is still waiting when ctx is done is not executed,
-// because the client may repeat it.
+// Until sets the context of the client's request. Once ctx is done, the client counts as having closed its
+// connection: reads and pops that are still waiting are not executed, but writes are.
 func (c *Caller) Until(ctx context.Context) { c.client.Context = ctx }
 
 // Name returns the name of the user.

@@ -252,15 +252,18 @@ func TestCallerThatLeaves(t *testing.T) {
 	}
 }
 
-// TestCallerThatLeavesPause: a client that has left during CLIENT PAUSE may have made its call again.
+// TestCallerThatLeavesPause: a client that has left during CLIENT PAUSE takes no job, but its write is executed.
 func TestCallerThatLeavesPause(t *testing.T) {
 	s, c := newGuest(t, newFakeEngine())
 	ctx, leave := context.WithCancel(t.Context())
 	c.Until(ctx)
 	s.pause.Set(pause.Writes, time.Now().Add(50*time.Millisecond), load.Client{}, false)
 	leave()
-	if reply := c.Do(0, []byte("SET"), []byte("k"), []byte("v")); !strings.HasPrefix(reply.Text, "CLUSTERDOWN") {
-		t.Errorf("the call was executed after the pause: %q", reply.Text)
+	if reply := c.Do(0, []byte("LPOP"), []byte("q")); !strings.HasPrefix(reply.Text, "CLUSTERDOWN") {
+		t.Errorf("the pop was executed after the pause: %q", reply.Text)
+	}
+	if reply := c.Do(0, []byte("SET"), []byte("k"), []byte("v")); reply.Text != "OK" {
+		t.Errorf("the write was dropped: %q", reply.Text)
 	}
 }
 

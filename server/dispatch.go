@@ -7,6 +7,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/monitoring/recorder"
@@ -23,12 +24,17 @@ func (s *session) dispatch(calls []redcon.Command) int {
 	if first == nil {
 		return 1
 	}
+	if s.Conn.Out.Discards() { // the client has left, and only its writes still matter
+		if s.isExpendable(first, args) {
+			return 1
+		}
+		calls = untilPop(calls)
+	}
 	s.pauses.Pause(s.Life.Ctx, s.queues)
 	if s.queues.AnyProducers() { // clients that wait for what this one has just written go first
 		s.queues.Yield(s.Life.Ctx, s.AuthorID(), s.Out.Flush)
 	}
-	if s.isPaused(first) && !s.passesPause(first, args) && !s.awaitUnpaused(first) {
-		s.Leaving = true
+	if s.isPaused(first) && !s.passesPause(first, args) && !s.awaitUnpaused(first, args) {
 		return 1
 	}
 	n := 1
@@ -53,6 +59,20 @@ func (s *session) dispatch(calls []redcon.Command) int {
 		s.record()
 	}
 	return n
+}
+
+// isExpendable reports whether a call may be skipped once its client has left.
+func (s *session) isExpendable(e *commands.Entry, args [][]byte) bool {
+	return !s.Multi.Open && e.Spec.IsExpendable(args)
+}
+
+// untilPop returns the first call, and those after it that can share its request without taking a job.
+func untilPop(calls []redcon.Command) []redcon.Command {
+	n := 1
+	for n < min(len(calls), requestCallsMax) && !command.IsPop(calls[n].Args) {
+		n++
+	}
+	return calls[:n]
 }
 
 // dispatchNow is the part of dispatch for calls that are not queued and do not wait for keys.

@@ -123,7 +123,9 @@ func (r *loopRequest) finishPop(err error) (answered bool) {
 	}
 	s.JobStreak.Note(isJob(&replies[0]))
 	if replies[0].IsNull() || !backend.IsFinal(replies) {
-		s.Life.HasGivenUp() // the attempt may have waited for an election, and a client that has left gets no other
+		if s.Life.HasLeft() { // the attempt may have waited for an election, and a client that has left gets no other
+			s.Desert()
+		}
 		return false
 	}
 	s.noteJob(&replies[0])

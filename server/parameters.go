@@ -64,7 +64,10 @@ func (s *Server) watchSettings() {
 	dynamic.ProtectedMode.Watch(v, s.protection.On.Store)
 	dynamic.ACLLogMaxLen.Watch(v, s.users.Denials.SetMaxLen)
 	dynamic.TLSAuthClientsUser.Watch(v, s.users.SetCertificateField)
-	dynamic.MaxClients.Watch(v, s.clients.setMax)
+	dynamic.MaxClients.Watch(v, func(n int64) {
+		s.clients.setMax(n)
+		s.resources.Limits.Budget.SetSlots(n)
+	})
 	dynamic.IdleTimeout.Watch(v, s.clients.idleTimeout.Store)
 	dynamic.TCPKeepAlive.Watch(v, s.acceptor.keepAlive.Store)
 	dynamic.ProtoMaxBulkLen.Watch(v, s.resources.Limits.BulkMax.Store)

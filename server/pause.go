@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/pause"
 	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
@@ -50,14 +51,30 @@ func (s *session) mayReplicate(q execute.Queued) bool {
 	return s.requests.ForNode(req) != nil || req.Replies[0].Int == 0
 }
 
-// awaitUnpaused waits until a call may be executed. It returns false if the client has disconnected, or if the server
-// drains while the call is paused.
-func (s *session) awaitUnpaused(e *commands.Entry) bool {
+// awaitUnpaused waits until a call may be executed. It returns false if the call is refused, if it is a read or a pop
+// whose client has left, or if the server drains while the call is paused.
+func (s *session) awaitUnpaused(e *commands.Entry, args [][]byte) bool {
+	expendable := s.isExpendable(e, args)
+	if !expendable && s.HasTooManyDeparted() { // clients that time out and retry would take all connections
+		s.refuse(args, resp.Busy)
+		return false
+	}
 	s.Out.Flush()
 	defer s.Wait.Begin()()
 	client := connection.NewParking(s.Life.Ctx, s.Conn)
 	for s.isPaused(e) {
-		if !s.pause.Park(s.Life.Ctx, client) || s.Life.Ctx.Err() != nil && s.isPaused(e) {
+		switch connected := s.pause.Park(s.Life.Ctx, client); {
+		case connected:
+		case expendable:
+			s.Desert()
+			return false
+		default:
+			end := s.CountDeparted()
+			s.pause.AwaitEnd(s.Life.Ctx)
+			end()
+		}
+		if s.Life.Killed.Load() || s.Life.Ctx.Err() != nil && s.isPaused(e) {
+			s.Leaving = true
 			return false
 		}
 	}

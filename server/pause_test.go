@@ -10,7 +10,6 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/pause"
 	"redoubt/server/internal/socket/connection"
-	"redoubt/test/nodetest"
 )
 
 // Once CLIENT PAUSE has answered, no write is executed any more, not even one that had begun before.
@@ -59,25 +58,27 @@ func TestStopIgnoresExpiredPause(t *testing.T) {
 	c.want("+OK\r\n")
 }
 
-// Calls of clients that leave during a pause are not executed, and do not keep their places.
+// Clients that leave during a pause keep their places for their writes, up to a tenth of all places. Pops are skipped.
 func TestPausedClientsThatLeave(t *testing.T) {
 	s := startWithoutTLS(t)
 	operator := s.dial(t)
+	s.resources.Limits.Budget.SetSlots(10)
 	operator.call("CLIENT", "PAUSE", "100000", "WRITE")
-	c, err := nodetest.Dial(s.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Send("SET", "a", "1"); err != nil {
-		t.Fatal(err)
-	}
+	worker := s.dial(t)
+	worker.send(request("LPOP", "jobs"))
+	eventually(t, "the pop waits", func() bool { return s.blockedClients() == 1 })
+	worker.Close()
+	eventually(t, "the worker has gone", func() bool { return len(s.clients.all()) == 1 })
+
+	writer := s.dial(t)
+	writer.send(request("SET", "a", "1"))
 	eventually(t, "the write waits", func() bool { return s.blockedClients() == 1 })
-	c.Close()
-	eventually(t, "the client has gone", func() bool { return len(s.clients.all()) == 1 })
+	writer.Close()
+	eventually(t, "the writer is counted", s.clients.all()[0].HasTooManyDeparted)
+	operator.send(request("SET", "a", "2"))
+	operator.want("-" + resp.Busy.Text + "\r\n")
 	operator.call("CLIENT", "UNPAUSE")
-	if got := operator.call("GET", "a"); got != "$-1\r\n" {
-		t.Errorf("the write of a client that has gone: GET answers %q", got)
-	}
+	eventually(t, "the write is executed", func() bool { return operator.call("GET", "a") == "$1\r\n1\r\n" })
 }
 
 // A stop cancels the contexts of the sessions one by one, so some of many clients learn of it long before others.

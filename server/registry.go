@@ -231,13 +231,14 @@ func (r *registry) closeIdle(ctx context.Context) {
 const (
 	// hangUpAfter is how long a routed call must have waited before other shards learn that its client has given up.
 	hangUpAfter = 500 * time.Millisecond
-	// abandonedAfter is how long a disconnected client's calls may keep running on other shards. The delay lets a
-	// client that has only half-closed its connection receive its replies.
+	// abandonedAfter is the same for a client that closed at once. It may have only half-closed its connection, and the
+	// delay lets it receive its replies.
 	abandonedAfter = 5 * time.Second
 )
 
 // watchRouted tells other shards about clients that have left, until the context is done. A router that waits for a
-// reply does not watch its client, and the other shard can only drop a queued call or end a looping script if it knows.
+// reply does not watch its client, and the other shard has to know in order to skip a queued read, end a looping
+// script, or keep a write beyond its timeout.
 func (r *registry) watchRouted(ctx context.Context) {
 	for interval := idleCheckInterval; await.Sleep(ctx, interval); {
 		interval = idleCheckInterval
@@ -250,11 +251,12 @@ func (r *registry) watchRouted(ctx context.Context) {
 			if !c.IsExecutingSince(now - load.AwaitedAfter) {
 				continue
 			}
-			if c.Attention() == load.GaveUp && c.IsExecutingSince(now-hangUpAfter) {
-				c.Life.HangUpProxies()
+			delay := abandonedAfter
+			if c.Attention() == load.GaveUp || c.Conn.Silent.Load() {
+				delay = hangUpAfter
 			}
-			if c.IsExecutingSince(now-abandonedAfter) && c.Conn.HasLeft() {
-				c.Life.CloseProxies()
+			if c.IsExecutingSince(now-delay) && c.Life.HasLeft() {
+				c.Life.HangUpProxies()
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/redcon"
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/shard"
@@ -113,11 +114,13 @@ func (a *acceptor) place(client arrival) {
 		if client.sentinel && a.relay(client) { // a client that asks for the leader cannot wait
 			return
 		}
-		if !a.await(a.engine.Opened(), openingTimeout) && !a.stop.isDraining() && a.relay(client) {
+		waited := !a.await(a.engine.Started(), load.AwaitedAfter) && !connection.HasLeft(conn)
+		if !a.await(a.engine.Opened(), openingTimeout-load.AwaitedAfter) && !a.stop.isDraining() && a.relay(client) {
 			return
 		}
 		a.await(a.engine.Started(), a.loadingTimeout)
-		if closeIfLeft(conn) {
+		if waited && connection.HasLeft(conn) { // it has given up, and may have sent its calls to another node
+			closeAsLoading(conn)
 			return
 		}
 		if !a.state.hasStarted() && !a.stop.isDraining() && a.relay(client) {
@@ -153,7 +156,7 @@ func (a *acceptor) relay(client arrival) bool {
 	if set, refuses := a.placement.ReplicaReadOnly(); (refuses || set && !knowsRole) && !client.sentinel {
 		return false // the other node would take the client's writes
 	}
-	asked, conn := time.Now(), client.Conn
+	conn := client.Conn
 	about := relay.Describe(conn)
 	about.TLS = connection.IsTLS(conn)
 	about.CertificateNames = a.users.CertificateNames(connection.VerifiedCertificate(conn))
@@ -169,9 +172,6 @@ func (a *acceptor) relay(client arrival) bool {
 			zap.Error(err))
 		return false
 	}
-	if time.Since(asked) > lastReplyTimeout {
-		closeIfLeft(conn) // carry then returns at once
-	}
 	a.stats.Add(metric.Connections, 1)
 	a.stats.Add(metric.RelayedClients, 1)
 	defer a.stats.Add(metric.RelayedClients, -1)
@@ -181,16 +181,6 @@ func (a *acceptor) relay(client arrival) bool {
 		a.serveHere(client)
 	}
 	return true
-}
-
-// closeIfLeft closes the connection if the client gave up while waiting. Its input must not be executed, because the
-// client may have resent it elsewhere.
-func closeIfLeft(conn net.Conn) (left bool) {
-	left = connection.HasLeft(conn)
-	if left {
-		closeAsLoading(conn)
-	}
-	return left
 }
 
 // closeAsLoading closes a connection with an error after which clients retry.

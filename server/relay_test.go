@@ -12,6 +12,7 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/server/internal/commands"
+	"redoubt/server/internal/socket/connection"
 )
 
 // relayTo waits until both servers serve, and makes the engine of a server relay its clients to another one, and that
@@ -136,13 +137,18 @@ func TestStartingNode(t *testing.T) {
 	s := startServer(t, Config{})
 	s.engine.record = true
 	s.acceptor.loadingTimeout = time.Hour
-	started := make(chan struct{})
-	s.engine.set(func(*nodeinfo.Status) { s.engine.started = started })
+	opened, started := make(chan struct{}), make(chan struct{})
+	s.engine.set(func(*nodeinfo.Status) { s.engine.opened, s.engine.started = opened, started })
 	patient, gone := s.dial(t), s.dial(t)
 	patient.send(request("SET", "k", "patient"))
 	gone.send(request("SET", "k", "gone"))
+	eventually(t, "both have waited", func() bool { return s.engine.relays.Load() == 2 })
 	gone.Close()
-	eventually(t, "both are there", func() bool { return s.unplaced() == 2 })
+	eventually(t, "the end has arrived", func() (left bool) {
+		s.clients.eachUnplaced(func(conn net.Conn) { left = left || connection.HasLeft(conn) })
+		return left
+	})
+	close(opened)
 	close(started)
 	patient.want("+OK\r\n")
 	eventually(t, "both are placed", func() bool { return s.unplaced() == 0 })

@@ -48,9 +48,12 @@ func (z sleeper) Sleep(until time.Time, replyDue bool) bool {
 		defer s.Cache.Defer()
 	}
 	asleep := time.Now()
-	s.Leaving = z.Park(until) == connection.ClientGone || s.Leaving
+	gone := z.Park(until) == connection.ClientGone
+	if gone {
+		s.Desert()
+	}
 	z.work.Begun += time.Since(asleep)
-	return !s.Leaving
+	return !gone && !s.Leaving
 }
 
 func (z sleeper) ShowBlocked(unblock func(resp.Reply) bool) (end func()) {

@@ -233,10 +233,16 @@ func (c *scriptCall) stop(more int64) error {
 	if err := c.run.MustEnd(more); err != nil {
 		return err
 	}
-	if !c.tx.Node().Yield() || c.run.Elapsed() > leftAfter && c.tx.Node().Abandoned() {
+	node := c.tx.Node()
+	if !node.Yield() || c.run.Elapsed() > leftAfter && !c.mayStillWrite() && node.Abandoned() {
 		return errScriptEnds
 	}
 	return nil
+}
+
+// mayStillWrite reports whether a script that is tried as a read could yet come to a write, and succeed in the log.
+func (c *scriptCall) mayStillWrite() bool {
+	return !c.readOnly && int64(c.stops)*script.StopInterval < instructionLimit(c.tx.Settings())
 }
 
 // becomeLarge waits until a read-only script may run as the node's only large read, a right that it holds until it

@@ -47,6 +47,9 @@ type state struct {
 // fuelStep is the number of instructions between calls of Stop.
 const fuelStep = 1 << 14
 
+// StopInterval is about the number of instructions between two calls of Options.Stop.
+const StopInterval = fuelStep
+
 // Bounds of recursion, as in Lua 5.1.
 const (
 	maxNested = 200

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -267,11 +266,10 @@ func (r *Relay) sendFrom(client net.Conn) error {
 			}
 		}
 		switch {
-		case errors.Is(err, io.EOF), errors.Is(err, os.ErrDeadlineExceeded),
-			err != nil && r.serving: // the server has closed the connection before it has read everything
-			return r.send(nil)
-		case err != nil:
+		case errors.Is(err, net.ErrClosed) && !r.serving:
 			return err
+		case err != nil: // also after a reset, so that what was sent before it is executed
+			return r.send(nil)
 		case n == len(b) && n < relayPiece:
 			b = make([]byte, relayPiece)
 		case n < relayBuffer:
@@ -280,7 +278,8 @@ func (r *Relay) sendFrom(client net.Conn) error {
 	}
 }
 
-// receiveFor copies the peer's data to the client, and then half-closes the client connection.
+// receiveFor copies the peer's data to the client, and then half-closes the client connection. If the client has left,
+// it discards the data, since the rest of the client's input may still be on its way to the peer.
 func (r *Relay) receiveFor(client net.Conn) error {
 	var gone error
 	for {
@@ -294,7 +293,7 @@ func (r *Relay) receiveFor(client net.Conn) error {
 		if gone == nil && len(b) > r.padding {
 			_, gone = client.Write(b[r.padding:])
 		}
-		if gone != nil && !r.serving {
+		if errors.Is(gone, net.ErrClosed) && !r.serving {
 			return gone
 		}
 	}

@@ -12,6 +12,7 @@ type Origin interface {
 	// Identify returns the client's address, name and user.
 	Identify() (addr, name, user string)
 	Attention() Attention
+	Backlog() Backlog
 	// NoteWait tells the client what its request is waiting for. phase.Queue marks the request as costly.
 	NoteWait(p phase.Phase)
 }
@@ -40,6 +41,34 @@ func AttentionOf(ctx context.Context) Attention {
 		return GaveUp
 	}
 	return Waiting
+}
+
+// Backlog describes a client whose writes queue.
+type Backlog struct {
+	// Held is what the client holds although it has left, and 0 before.
+	Held Portion
+	// Admitted is set if earlier calls of the same input have queued, so that its next write is not a new one.
+	Admitted bool
+}
+
+// A Portion is a part of a node's client slots or client memory, whichever is larger, in millionths.
+type Portion int64
+
+const (
+	// DepartedMax is the portion that clients that have left may hold before new writes have to be refused.
+	DepartedMax Portion = whole / 10
+	// RequestSlot is the slot of a client without a session. The HTTP listener serves up to 1,000 of them.
+	RequestSlot Portion = whole / 1000
+
+	whole = 1_000_000
+)
+
+// PortionOf returns used as a part of limit, rounded up. A limit of 0 means none.
+func PortionOf(used, limit int64) Portion {
+	if limit <= 0 {
+		return 0
+	}
+	return Portion((used*whole-1)/limit + 1)
 }
 
 // AwaitedAfter is the time after which a client that is still connected is assumed to wait for its reply.

@@ -30,10 +30,13 @@ var (
 	ErrUsersChanged = errors.New("the users were changed")
 	// ErrStale means that a local read was refused, since this node's state may be older than max-staleness.
 	ErrStale = errors.New("the state of this node may be too old")
-	// ErrBusy means that a costly request has waited too long behind others, and was not executed.
+	// ErrBusy means that a costly request was not executed, since too many others are waiting.
 	ErrBusy = errors.New("too many costly requests are waiting")
-	// ErrAbandoned means that a costly request was not executed, since its client had stopped waiting for it.
+	// ErrAbandoned means that a request was not executed, since its client was killed or had given up on the leader.
+	// The client's later calls must not be executed either.
 	ErrAbandoned = errors.New("the client has stopped waiting")
+	// ErrSkipped means that reads or pops were not executed, since their client had left. Its later writes still run.
+	ErrSkipped = errors.New("the client has left")
 )
 
 // RestoringError means that a restored cluster serves no keys yet. It wraps ErrNoLeader, since the request may be sent
@@ -80,6 +83,8 @@ func ErrorReply(err error) resp.Reply {
 		return resp.Busy
 	case errors.Is(err, ErrAbandoned):
 		return resp.Abandoned
+	case errors.Is(err, ErrSkipped):
+		return resp.Skipped
 	case errors.Is(err, ErrClosed):
 		return resp.Closing
 	case errors.Is(err, ErrCorrupt):

@@ -2,7 +2,7 @@
 //
 // Every node executes every logged write, and every read waits for the writes before it. A backlog inside the log
 // therefore delays all clients, and cannot be taken back. In front of the log, cheap requests overtake it, its owner is
-// known, and the requests of clients that have given up can be dropped.
+// known, and the reads and pops of clients that have given up can be dropped.
 //
 // The lane only decides when a request is proposed or read, and whether it is. A wrong prediction costs time, and never
 // changes a logged result. A connection's order holds because it has one request in flight at a time.
@@ -16,7 +16,9 @@
 //  4. Pause. While other clients are active, writes of several milliseconds get about half of the applier (pacer.go).
 //     Otherwise a client that waits for each reply would complete only one command per window, and a follower that is
 //     slightly slower would fall ever further behind.
-//  5. Drop. A request leaves a standing queue unexecuted once its client has given up (turn.go).
+//  5. Drop. Reads and pops leave a standing queue unexecuted once their client has given up (turn.go). Writes stay
+//     unless their client is killed. Clients that time out and retry would therefore fill the node, so a flow refuses
+//     new writes while departed clients hold load.DepartedMax.
 //
 // Reads need no prediction, because they can be abandoned and repeated: see reading.go. hints.go predicts which writes
 // can run as reads, and tally.go records who is responsible for the load.

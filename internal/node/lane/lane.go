@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/command"
 	"redoubt/internal/system/await"
 )
@@ -60,6 +61,7 @@ type flow struct {
 	since    time.Duration // when waiting was last empty
 	running  int
 	inFlight time.Duration // the predicted cost of the running turns
+	departed load.Portion  // what the clients of its turns hold although they have left
 }
 
 func (l *Lane) find(id flowID) int {
@@ -75,6 +77,21 @@ func (l *Lane) hasQueue(kind shape) bool {
 	defer l.mu.Unlock()
 	i := l.find(flowID{class: writes, kind: kind})
 	return i >= 0 && len(l.flows[i].waiting) > 0
+}
+
+// isFull reports whether departed clients hold as much as they may, and some of them wait in a flow. Large writes are
+// exempt: they wait for memory instead, and their queue is short.
+func (l *Lane) isFull(id flowID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := l.find(id); i < 0 || l.flows[i].departed == 0 || id.class == bulk {
+		return false
+	}
+	var departed load.Portion
+	for _, f := range l.flows {
+		departed += f.departed
+	}
+	return departed >= load.DepartedMax
 }
 
 // enqueue adds a turn to its flow, and reports whether it was granted at once.
@@ -104,6 +121,7 @@ func (l *Lane) remove(t *Turn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := t.flow
+	f.departed -= t.departed
 	if t.granted {
 		l.count(t, -1)
 	} else {

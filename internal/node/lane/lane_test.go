@@ -23,10 +23,12 @@ type client struct {
 	name     string
 	leaves   time.Time
 	leavesAs load.Attention
+	backlog  load.Backlog
 }
 
 func (c *client) Identify() (addr, name, user string) { return "10.0.0.7:4000", c.name, "app" }
 func (*client) NoteWait(phase.Phase)                  {}
+func (c *client) Backlog() load.Backlog               { return c.backlog }
 
 func (c *client) Attention() load.Attention {
 	if time.Now().Before(c.leaves) {
@@ -241,7 +243,7 @@ func TestFlowsTakeTurns(t *testing.T) {
 }
 
 func TestWaitingEnds(t *testing.T) {
-	const slow, large = "EVAL script 0", "SET k "
+	const slow, pop, large = "EVAL script 0", "LPOP jobs 1000", "SET k "
 	for _, c := range []struct {
 		name      string
 		line      string
@@ -249,8 +251,9 @@ func TestWaitingEnds(t *testing.T) {
 		held      time.Duration
 		want      error
 	}{
-		{"gives up in a burst", slow, load.GaveUp, standingAfter, nil},
-		{"gives up in a standing queue", slow, load.GaveUp, 2 * standingAfter, nodeinfo.ErrAbandoned},
+		{"gives up a pop in a burst", pop, load.GaveUp, standingAfter, nil},
+		{"gives up a pop in a standing queue", pop, load.GaveUp, 2 * standingAfter, nodeinfo.ErrSkipped},
+		{"gives up a script", slow, load.GaveUp, time.Minute, nil},
 		{"is killed in a burst", slow, load.Killed, standingAfter, nodeinfo.ErrAbandoned},
 		{"bulk load", large + strings.Repeat("v", 16<<20), load.GaveUp, 2 * standingAfter, nil},
 		{"waits too long", slow, load.Waiting, time.Minute, nodeinfo.ErrBusy},
@@ -258,6 +261,7 @@ func TestWaitingEnds(t *testing.T) {
 	} {
 		inRig(t, func(t *testing.T, r rig) {
 			r.learn(slow, time.Second)
+			r.learn(pop, time.Second)
 			time.AfterFunc(c.held, r.enter(r.request(c.line)).Leave)
 			req := r.request(c.line)
 			req.Internal.Origin = &client{leaves: time.Now().Add(100 * time.Millisecond), leavesAs: c.attention}
@@ -265,11 +269,45 @@ func TestWaitingEnds(t *testing.T) {
 			turn.Leave()
 			time.Sleep(time.Hour)
 			_, dropped := r.Counts()
-			if !errors.Is(err, c.want) || (dropped == 1) != errors.Is(err, nodeinfo.ErrAbandoned) {
+			if !errors.Is(err, c.want) || (dropped == 1) != (err != nil && !errors.Is(err, nodeinfo.ErrBusy)) {
 				t.Errorf("%s: %v, and %d dropped", c.name, err, dropped)
 			}
 		})
 	}
+}
+
+func TestDepartedClientsFillOnlyTheirOwnQueue(t *testing.T) {
+	inRig(t, func(t *testing.T, r rig) {
+		const slow, other = "EVAL script 0", "LREM list 0 x"
+		r.learn(slow, time.Second)
+		r.learn(other, time.Second)
+		first := r.enter(r.request(slow))
+		refuses := func(line string, c *client) bool {
+			req, refused := r.request(line), make(chan bool, 1)
+			req.Internal.Origin = c
+			go func() {
+				turn, err := r.EnterWrite(req, req.Calls, wait)
+				turn.Leave()
+				refused <- errors.Is(err, nodeinfo.ErrBusy)
+			}()
+			synctest.Wait()
+			return len(refused) > 0 && <-refused
+		}
+		departed := &client{leavesAs: load.GaveUp, backlog: load.Backlog{Held: load.PortionOf(1, 30)}}
+		for i := range 4 {
+			if refuses(slow, departed) != (i == 3) {
+				t.Errorf("wrong verdict behind %d departed clients of 30", i)
+			}
+		}
+		if refuses(other, &client{}) || refuses(slow, &client{backlog: load.Backlog{Admitted: true}}) {
+			t.Error("another command, or the rest of a pipeline, is refused")
+		}
+		first.Leave()
+		time.Sleep(time.Hour)
+		if refuses(slow, departed) {
+			t.Error("the queue stays full")
+		}
+	})
 }
 
 // beginRead starts a read, and reports whether it may go on after a costly slice.

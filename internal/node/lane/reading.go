@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/load"
+	"redoubt/internal/command"
 	"redoubt/internal/system/scheduling"
 )
 
@@ -82,7 +83,8 @@ func (r *Reading) Wait(wait Wait) (err error) {
 		limit = time.Duration(deadline - r.req.Clock())
 	}
 	begun := r.lane.clock()
-	r.turn, err = r.lane.enter(r.req, &Turn{usage: r.usage}, r.flow, limit, wait)
+	turn := &Turn{usage: r.usage, expendable: command.AreExpendable(r.req.Calls)}
+	r.turn, err = r.lane.enter(r.req, turn, r.flow, limit, wait)
 	scheduling.AwaitPoll() // reads that hand their turns to each other would never let Go poll the network
 	r.req.Internal.Queued = int64(r.lane.clock() - begun)
 	r.refused = false

@@ -9,12 +9,13 @@ import (
 	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
+	"redoubt/internal/command"
 	"redoubt/internal/system/await"
 )
 
 const (
-	// standingAfter is how long a queue must have existed before it drops requests. A shorter one is a burst, and a
-	// client that has left loses nothing to it.
+	// standingAfter is how long a queue must have existed before it skips reads and pops. A shorter one is a
+	// burst, and a client that has only closed its sending side loses nothing to it.
 	standingAfter = time.Second
 	// pollMax bounds the interval at which a waiting request checks on its client.
 	pollMax = 200 * time.Millisecond
@@ -35,9 +36,12 @@ type Turn struct {
 	signal chan struct{} // tells the request that granted or due has changed
 	timed  int64         // the request's Internal.Timed before the turn
 
+	expendable bool // its calls only read or pop
+
 	// These fields are guarded by Lane.mu until the turn is granted.
 	prediction
 	granted    bool
+	departed   load.Portion  // its part of flow.departed
 	ready, due time.Duration // when it began to wait for a pause, and when that ends
 	idleBefore time.Duration // Lane.idleTime when it was granted
 }
@@ -69,23 +73,34 @@ func (l *Lane) EnterWrite(req *fsm.Request, calls []fsm.Call, wait Wait) (*Turn,
 	if p.each == 0 {
 		id.class = bulk
 	}
-	return l.enter(req, &Turn{prediction: p, usage: l.describe(req, &calls[p.index], true)}, id, never, wait)
+	t := &Turn{
+		prediction: p,
+		usage:      l.describe(req, &calls[p.index], true),
+		expendable: command.AreExpendable(calls),
+	}
+	return l.enter(req, t, id, never, wait)
 }
 
 // EnterDraft waits until a call may be drafted.
 func (l *Lane) EnterDraft(req *fsm.Request, c *fsm.Call, wait Wait) (*Turn, error) {
-	return l.enter(req, &Turn{usage: l.describe(req, c, false)}, flowID{class: drafts}, never, wait)
+	t := &Turn{usage: l.describe(req, c, false), expendable: command.IsPop(c.Args)}
+	return l.enter(req, t, flowID{class: drafts}, never, wait)
 }
 
 // enter waits for a turn. It returns neither a turn nor an error after limit.
 func (l *Lane) enter(req *fsm.Request, t *Turn, id flowID, limit time.Duration, wait Wait) (*Turn, error) {
+	origin := req.Internal.Origin
+	if origin != nil && !t.expendable && l.isFull(id) && !origin.Backlog().Admitted {
+		l.tally.add(l.clock(), t.usage, usage{dropped: 1})
+		return nil, nodeinfo.ErrBusy
+	}
 	t.timed = req.Internal.Timed
-	load.NoteWait(req.Internal.Origin, phase.Queue)
+	load.NoteWait(origin, phase.Queue)
 	queued := !l.enqueue(t, id)
 	if queued {
 		l.tally.add(t.since, t.usage, usage{}) // the client is responsible even if none of its calls gets to run
 	}
-	granted, err := t.await(req.Internal.Origin, limit, wait)
+	granted, err := t.await(origin, limit, wait)
 	if queued {
 		req.Internal.Waits.AddNanos(phase.Queue, int64(l.clock()-t.since))
 	}
@@ -106,13 +121,18 @@ func (t *Turn) await(origin load.Origin, limit time.Duration, wait Wait) (grante
 			attention = origin.Attention()
 		}
 		switch {
-		case t.flow.class != bulk && (attention == load.Killed || attention == load.GaveUp && stood > standingAfter):
+		case attention == load.Killed && t.flow.class != bulk:
 			l.tally.add(now, t.usage, usage{dropped: 1})
 			return false, nodeinfo.ErrAbandoned
+		case attention == load.GaveUp && t.expendable && stood > standingAfter:
+			l.tally.add(now, t.usage, usage{dropped: 1})
+			return false, nodeinfo.ErrSkipped
 		case granted, waited >= limit:
 			return granted, nil
-		case waited >= l.timeout && attention != load.Indifferent:
+		case attention == load.Waiting && waited >= l.timeout: // no other client would learn of the error
 			return false, nodeinfo.ErrBusy
+		case attention != load.Waiting && origin != nil && !t.expendable && t.departed == 0:
+			t.noteDeparted(origin.Backlog().Held)
 		}
 		sleep := min(max(waited, load.AwaitedAfter), pollMax, limit-waited)
 		if due > now {
@@ -134,6 +154,14 @@ func (t *Turn) poll() (granted bool, due, stood time.Duration) {
 		l.dispatch()
 	}
 	return t.granted, t.due, l.clock() - t.flow.since
+}
+
+// noteDeparted records what the client holds after it has left.
+func (t *Turn) noteDeparted(held load.Portion) {
+	t.lane.mu.Lock()
+	defer t.lane.mu.Unlock()
+	t.departed = held
+	t.flow.departed += held
 }
 
 func (t *Turn) wakeAt(due time.Duration) {

@@ -212,7 +212,12 @@ func (d *drafter) commit(t *draftTry, made *fsm.Draft) error {
 	commit.OnRead = nil
 	commit.SkipHeld = false
 	commit.Internal.Allowance = 0
-	if err := d.writer.write(&commit); err != nil {
+	propose := func(req *fsm.Request) outcome {
+		p := d.writer.encode(req)
+		p.Awaited = awaited(t.req) // the call may be a large pop
+		return d.writer.finish(p, req, d.writer.Waits.Propose(p))
+	}
+	if err := d.writer.execute(&commit, propose); err != nil {
 		return err
 	}
 	if commit.Stale || commit.Replies[0].IsError() {

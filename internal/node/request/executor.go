@@ -199,6 +199,7 @@ func (e *Executor) needsKeeper(req *fsm.Request) bool {
 // DoHere is Do without the Keeper.
 func (e *Executor) DoHere(req *fsm.Request) error {
 	e.logScripts(e.table.Scripts().RememberAhead(req.Calls))
+	req.Replies = req.Replies[:0]
 	req.NoWrites = e.readOnly()
 	if req.NoWrites && slices.ContainsFunc(req.Calls, isScript) {
 		return e.runScriptsAsReads(req)
@@ -213,9 +214,10 @@ func (e *Executor) DoHere(req *fsm.Request) error {
 		if done, err := e.tryAsRead(req, h); done {
 			return err
 		}
-		if e.group.View() != view && isAbandoned(req) {
-			// The read has waited for an election: see raftnode.Proposal.Abandoned.
-			return nodeinfo.ErrNoLeader
+		if e.group.View() != view { // the read has waited for an election
+			if err := dropError(req, true); err != nil {
+				return err
+			}
 		}
 	}
 	req.Latest = req.Latest || hasWrite(req) // wherever its reads run
@@ -378,9 +380,7 @@ func (e *Executor) awaitReady(req *fsm.Request) error {
 		return err
 	}
 	if e.versions.MustAwait(req) {
-		if err := e.versions.Await(context.Background()); err != nil || isAbandoned(req) {
-			return cmp.Or(err, nodeinfo.ErrNoLeader)
-		}
+		return cmp.Or(e.versions.Await(context.Background()), dropError(req, true))
 	}
 	return nil
 }
@@ -468,6 +468,13 @@ type embedder struct{ ctx context.Context }
 func (embedder) Identify() (addr, name, user string) { return "embedded", "", "" }
 func (embedder) NoteWait(phase.Phase)                {}
 func (e embedder) Attention() load.Attention         { return load.AttentionOf(e.ctx) }
+
+func (e embedder) Backlog() (b load.Backlog) {
+	if e.ctx.Err() != nil {
+		b.Held = load.RequestSlot
+	}
+	return b
+}
 
 // DoContext is Do for the embedding application, which is not subject to ACLs. It returns when ctx ends, and then
 // leaves the request unchanged.

@@ -124,8 +124,8 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 				out = outcome{kind: answered}
 			} else if err := w.await(out.by, req); err != nil {
 				out = failure(err)
-			} else if isAbandoned(req) {
-				out = failure(nodeinfo.ErrNoLeader)
+			} else if err := dropError(req, false); err != nil {
+				out = failure(err)
 			} else {
 				out = outcome{kind: postponed}
 			}
@@ -133,6 +133,10 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 			req.Stale = true
 			return nil
 		case failed:
+			if errors.Is(out.err, nodeinfo.ErrSkipped) && skipToWrite(req) {
+				out = outcome{kind: postponed}
+				continue
+			}
 			if len(req.Replies) == 0 {
 				return out.err
 			}
@@ -158,8 +162,6 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 
 // ends reports whether the outcome is final, given that the attempt covered the whole request.
 func (o outcome) ends() bool { return o.kind != postponed && o.kind != blocked }
-
-func isAbandoned(req *fsm.Request) bool { return req.Abandoned != nil && req.Abandoned() }
 
 // attemptPart attempts a request's unanswered calls before index end. refusals, if not nil, holds one element per call:
 // the reply for a rejected call, or a reply of kind None.

@@ -62,8 +62,8 @@ func (e *Executor) awaitOwnership(req *fsm.Request) error {
 		if err := e.awaitVerdict(); err != nil {
 			return err
 		}
-		if isAbandoned(req) {
-			return nodeinfo.ErrNoLeader
+		if err := dropError(req, false); err != nil {
+			return err
 		}
 	}
 	// Other shards expect their home shard at this address, but this is another cluster: the home shard may have lost

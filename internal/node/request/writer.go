@@ -1,6 +1,7 @@
 package request
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -93,7 +94,7 @@ func (w *Writer) checkAbsence(req *fsm.Request) bool {
 func (w *Writer) encode(req *fsm.Request) *raftnode.Proposal {
 	p, ok := w.proposals.Get().(*raftnode.Proposal)
 	if !ok {
-		p = raftnode.NewProposal()
+		p = newProposal()
 	}
 	version := w.State.Version() // read once, since it may rise
 	together := req.Atomic && version >= gate.Bounds
@@ -104,7 +105,7 @@ func (w *Writer) encode(req *fsm.Request) *raftnode.Proposal {
 	p.Payload, p.Rest = fsm.SplitRequest(p.Payload[:0], req, together)
 	p.Context = req
 	p.Calls = len(req.Calls)
-	p.Abandoned = req.Abandoned
+	p.Awaited = awaited(req)
 	p.LargeResult = command.MayDeliver(req.Calls)
 	if len(p.Rest) > 0 || len(p.Payload) >= largeWriteBytes {
 		memory.MakeRoom(p.Size())
@@ -114,13 +115,16 @@ func (w *Writer) encode(req *fsm.Request) *raftnode.Proposal {
 
 // finish returns the outcome of a proposal that has ended with err, and recycles the proposal.
 func (w *Writer) finish(p *raftnode.Proposal, req *fsm.Request, err error) outcome {
+	if errors.Is(err, raftnode.ErrNoLeader) {
+		err = cmp.Or(dropError(req, p.WaitedForLeader()), err)
+	}
 	out := outcomeOf(req, ClientError(err))
 	if out.kind == uncertain {
 		return out // the Raft group may still use p
 	}
 	p.Context = nil
 	p.Rest = nil
-	p.Abandoned = nil
+	p.Awaited = nil
 	if cap(p.Payload) > reusedPayloadMax {
 		p.Payload = nil
 	}

@@ -81,10 +81,13 @@ func (r Reply) WithCause(cause Cause) Reply {
 // Closing is the error for a call that was not executed because the node stops.
 var Closing = NewFailure(CauseClosing, "ERR Server is shutting down")
 
-// Busy is the reply to a costly call that has waited too long for its turn.
+// Busy is the reply to a costly call that has waited too long for its turn, or finds its queue full.
 var Busy = NewFailure(CauseTryAgain, "BUSY Too many slow commands are waiting; nothing was executed")
 
-// Abandoned is the reply to a costly call whose client had stopped waiting before its turn came.
+// Skipped is the reply to a read or a pop whose client left while it was waiting.
+var Skipped = NewError("BUSY The client closed its connection while the command was waiting; nothing was executed")
+
+// Abandoned is the reply to a call that is dropped with the rest of its pipeline. Other shards recognize the text.
 var Abandoned = NewFailure(CauseAbandoned,
 	"BUSY The client closed its connection while slow commands were waiting; nothing was executed")
 

@@ -138,8 +138,6 @@ func (set *proxySet) hangUp() {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	for _, p := range set.list {
-		if p.stream != nil && p.owed.Load() > 0 && !p.hungUp.Swap(true) {
-			_ = p.stream.CloseWrite()
-		}
+		p.hangUp()
 	}
 }

@@ -45,6 +45,8 @@ type proxy struct {
 	tracks  atomic.Bool                 // the client relies on invalidations from this proxy
 	muted   atomic.Bool                 // the client has turned tracking off since the proxy was last used
 	hungUp  atomic.Bool                 // see Client.HangUp
+	ended   atomic.Bool                 // the stream is half-closed
+	sending atomic.Bool                 // send is running
 	stopped atomic.Bool                 // the proxy has sent Farewell
 	waiting atomic.Pointer[waitingCall] // a WaitingNotice that the client has yet to see
 	offered atomic.Bool                 // likewise, an OfferNotice
@@ -197,8 +199,21 @@ func (p *proxy) handlePush(kind string, words []resp.Reply) {
 // send sends a preamble of encoded calls that get no reply, followed by calls that get one each. Errors surface when
 // the replies are read, so that a pending Farewell is seen first.
 func (p *proxy) send(preamble []byte, calls ...[][]byte) {
+	p.sending.Store(true)
+	defer p.sending.Store(false)
 	p.owed.Add(int64(len(calls)))
 	_ = p.conn.SendAfter(preamble, calls...)
+}
+
+// hangUp half-closes a proxy that owes replies. It does not while calls are being sent, which would cut off writes.
+func (p *proxy) hangUp() {
+	if p.stream == nil || p.owed.Load() == 0 {
+		return
+	}
+	p.hungUp.Store(true) // first, so that no further calls are sent after the check below
+	if p.owed.Load() > 0 && !p.sending.Load() && !p.ended.Swap(true) {
+		_ = p.stream.CloseWrite()
+	}
 }
 
 // unwatch ends WATCH immediately, because other clients may be queued behind it. p may be nil.

@@ -152,6 +152,13 @@ func (s *Stream) IsHalfClosed() bool {
 	return s.halfClosed
 }
 
+// IsAborted reports whether the other end has called CloseWrite and then Close.
+func (s *Stream) IsAborted() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.halfClosed && s.writeError != nil
+}
+
 // Read implements net.Conn.
 func (s *Stream) Read(p []byte) (int, error) {
 	s.mu.Lock()

@@ -31,6 +31,7 @@ func (c *Client) PlanAsync(seg *execute.Segment) bool {
 		return c.IsDirect()
 	}
 	c.beginRouting(false)
+	c.router.host.noteCalls(seg.Calls)
 	own, ok := c.router.async.Plan(c.router.Client, len(seg.Calls), func(i int) router.Call {
 		return segmentCall(seg, i)
 	})

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/router"
 	"redoubt/server/internal/execute"
+	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/remote/relay"
 )
 
@@ -68,6 +69,7 @@ type host struct {
 	exec     *execute.Client
 	origin   Origin
 	uncached bool  // the client does not cache what the current calls read
+	writes   bool  // the current calls do more than read and pop, so they are retried even if the client has left
 	gathered int64 // reply bytes that the router holds for the current calls
 }
 
@@ -75,6 +77,7 @@ type host struct {
 func (h *host) serve(exec *execute.Client, origin Origin) {
 	h.exec = exec
 	h.origin = origin
+	h.writes = false
 	h.gathered = 0
 }
 
@@ -110,7 +113,12 @@ func (h *host) Visitor() router.Visit {
 
 func (h *host) SplitsKeys() bool { return h.split.Load() }
 
-func (h *host) Abandoned() bool { return h.origin.HasLeft() }
+func (h *host) Abandoned() bool { return !h.writes && h.origin.HasLeft() }
+
+// noteCalls sets writes for the calls that are about to be routed.
+func (h *host) noteCalls(calls []recorder.Call) {
+	h.writes = slices.ContainsFunc(calls, func(c recorder.Call) bool { return !c.Entry.Spec.IsExpendable(*c.Args) })
+}
 
 func (h *host) Invalidate(from shard.ID, keys []string) { h.invalidate(from, keys) }
 

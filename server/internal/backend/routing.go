@@ -147,6 +147,7 @@ func (r routing) route(seg *execute.Segment, first, end int) {
 		}
 		calls = append(calls, call)
 	}
+	r.router.host.noteCalls(seg.Calls[first:end])
 	answer := func(i int, reply *resp.Reply) { r.answerRouted(seg, first+i, reply) }
 	if r.plan != routeEach {
 		r.router.Run(calls, answer)
@@ -227,6 +228,7 @@ func (r routing) Transact(seg *execute.Segment) (err error) {
 		return isMoved(&refusal)
 	}
 	r.beginRouting(r.exec.Cache.Wants())
+	r.router.host.writes = !command.AreExpendable(req.Calls)
 	switch replies, whole := r.router.Exec(t); {
 	case whole.IsNull():
 		req.Stale = true

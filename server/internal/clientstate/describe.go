@@ -33,7 +33,7 @@ func (s *State) ReadsLocally() bool {
 }
 
 // HasLeft is part of backend.Conn.
-func (s *State) HasLeft() bool { return s.Life.HasGivenUp() }
+func (s *State) HasLeft() bool { return s.Life.HasLeft() }
 
 // IsReadOnly is part of backend.Conn.
 func (s *State) IsReadOnly() bool { return s.Options.ReadOnly.Load() }
@@ -68,7 +68,7 @@ func (s *State) RouterMode() (mode router.Mode) {
 	add(s.Profile.Labels.NoTouch, router.NoTouch)
 	add(s.Cache.Tracker.On() && !tracks.Broadcast, router.Tracking)
 	add(tracks.NoLoop, router.NoLoop)
-	add(s.Conn.Silent.Load(), router.Silent)
+	add(s.Conn.Silent.Load() || s.Life.left.Load() && !s.hasWaited(), router.Silent)
 	return mode
 }
 

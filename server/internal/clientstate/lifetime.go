@@ -13,7 +13,8 @@ type Lifetime struct {
 	Ctx    context.Context // done when the connection ends, or the server drains
 	cancel context.CancelFunc
 	Killed atomic.Bool
-	// abandoned caches the method value of HasGivenUp, which saves an allocation per request.
+	left   atomic.Bool // HasLeft has found the connection closed
+	// abandoned caches the method value of HasLeft, which saves an allocation per request.
 	abandoned func() bool
 	OnClose   []func() // see Client.OnClose
 	afterKill atomic.Pointer[func()]
@@ -22,7 +23,7 @@ type Lifetime struct {
 
 func (l *Lifetime) init(ctx context.Context, conn *connection.Conn) {
 	l.conn = conn
-	l.abandoned = l.HasGivenUp
+	l.abandoned = l.HasLeft
 	l.Ctx, l.cancel = context.WithCancel(ctx)
 }
 
@@ -30,13 +31,12 @@ func (l *Lifetime) init(ctx context.Context, conn *connection.Conn) {
 // not count as a client.
 func (l *Lifetime) Gone() bool { return l.Killed.Load() || l.conn.Ended() }
 
-// HasGivenUp reports whether the client disconnected while a call was waiting. If so, it also prevents the remaining
-// input from being executed, because the client may resend it.
-func (l *Lifetime) HasGivenUp() bool {
-	if l.conn.HasLeft() {
-		l.Killed.Store(true)
+// HasLeft reports whether the client has closed its side of the connection, or was killed.
+func (l *Lifetime) HasLeft() bool {
+	if !l.left.Load() && l.conn.HasLeft() {
+		l.left.Store(true)
 	}
-	return l.Killed.Load()
+	return l.left.Load() || l.Killed.Load()
 }
 
 // Kill ends the connection at once, whatever its session is doing.
@@ -45,11 +45,6 @@ func (l *Lifetime) Kill() {
 	l.conn.Kill() // before the context is cancelled: the client must not get the reply of a cancelled command
 	l.cancel()
 	l.HangUpProxies()
-	l.CloseProxies()
-}
-
-// CloseProxies closes the client's connections to other shards, by calling the function registered with State.OnKill.
-func (l *Lifetime) CloseProxies() {
 	if f := l.afterKill.Load(); f != nil {
 		(*f)()
 	}
@@ -66,7 +61,7 @@ func (s *State) OnKill(f func()) {
 // OnGiveUp is part of backend.Conn.
 func (s *State) OnGiveUp(f func()) { s.Life.hangUp.Store(&f) }
 
-// HangUpProxies tells other shards that the client has given up, by calling the function from State.OnGiveUp.
+// HangUpProxies tells other shards that the client has left, by calling the function from State.OnGiveUp.
 func (l *Lifetime) HangUpProxies() {
 	if f := l.hangUp.Load(); f != nil {
 		(*f)()

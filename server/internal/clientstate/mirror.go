@@ -20,7 +20,7 @@ const subscribeRetry = 50 * time.Millisecond
 // AwaitRetry pauses between two attempts. It returns false if the deadline has passed or the client has left.
 func (s *State) AwaitRetry(deadline time.Time) bool {
 	s.Out.Flush()
-	return time.Now().Before(deadline) && await.Sleep(s.Life.Ctx, subscribeRetry) && !s.Life.HasGivenUp()
+	return time.Now().Before(deadline) && await.Sleep(s.Life.Ctx, subscribeRetry) && !s.Life.HasLeft()
 }
 
 // HasOtherShards reports whether the client may receive messages from other shards, which a pubsub.Position omits.

@@ -54,6 +54,8 @@ type Env struct {
 	Users        *access.Users
 	Broker       *broker.Broker
 	Spools       *output.SpoolSpace
+
+	departed atomic.Int64 // a load.Portion: see State.CountDeparted
 }
 
 // State is everything that a connection remembers between commands. It belongs to the connection's goroutine, or to the

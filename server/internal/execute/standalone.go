@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
+	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/memory/quota"
@@ -22,11 +24,16 @@ import (
 type Standalone struct {
 	Client
 	Addr    net.Addr
-	Context context.Context // a call that still waits when it is done is not executed
+	Context context.Context // done when the client has left
 
 	share   *connection.Share // nil unless the account is open
 	served  atomic.Bool       // the node works for the client
 	replies []resp.Reply
+
+	// The remaining fields describe the current request.
+	begun  atomic.Int64 // by Config.Clock
+	waited atomic.Bool  // the client was still there after load.AwaitedAfter
+	queued atomic.Bool  // a call has entered the lane
 }
 
 // NewStandalone returns a client that has no user yet.
@@ -51,9 +58,7 @@ func (s *Standalone) OpenAccount(evict func(reason error, bytes int64)) (share *
 	s.share = share
 	s.Account = &quota.Account{} // after ErrUncertain the engine may still use the previous one
 	s.Account.Init(share)
-	stop := context.AfterFunc(s.Context, share.Interrupt)
 	return share, func() {
-		stop()
 		share.Close()
 		s.share = nil
 		s.Account = nil
@@ -75,7 +80,10 @@ func (s *Standalone) Serve(requests func()) {
 // Execute runs and records a segment, and returns a reply to each call, or none if a watched key has changed.
 func (s *Standalone) Execute(b Backend, seg *Segment, recheck Recheck) (replies []resp.Reply, stale bool) {
 	err := nodeinfo.ErrNoLeader // the error that tells a client that nothing was executed
-	if s.HasLeft() {
+	s.begun.Store(s.Config.Clock())
+	s.waited.Store(false)
+	s.queued.Store(false)
+	if s.HasLeft() && command.AreExpendable(seg.Request.Calls) {
 		s.answerAll(b, seg, err)
 	} else {
 		s.Serve(func() {
@@ -96,7 +104,7 @@ func (s *Standalone) Execute(b Backend, seg *Segment, recheck Recheck) (replies 
 	return replies, false
 }
 
-// HasLeft reports whether the client has given up.
+// HasLeft reports whether the client has left.
 func (s *Standalone) HasLeft() bool { return s.Context.Err() != nil }
 
 // ShownAs is part of Frontend.
@@ -120,11 +128,33 @@ func (s *Standalone) Describe(req *fsm.Request) {
 // Identify is part of Frontend.
 func (s *Standalone) Identify() (addr, name, user string) { return s.Addr.String(), "", s.Who.Name() }
 
-// Attention is part of Frontend.
-func (s *Standalone) Attention() load.Attention { return load.AttentionOf(s.Context) }
+// Attention is part of Frontend. As on a connection, only a client that was seen to wait can give up.
+func (s *Standalone) Attention() load.Attention {
+	switch {
+	case !s.HasLeft():
+		s.waited.Store(time.Duration(s.Config.Clock()-s.begun.Load()) >= load.AwaitedAfter)
+		return load.Waiting
+	case s.waited.Load():
+		return load.GaveUp
+	}
+	return load.Indifferent
+}
 
-// NoteWait is part of Frontend. Only connections are sampled.
-func (*Standalone) NoteWait(phase.Phase) {}
+// Backlog is part of Frontend.
+func (s *Standalone) Backlog() load.Backlog {
+	b := load.Backlog{Admitted: s.queued.Load()}
+	if s.HasLeft() {
+		b.Held = max(load.RequestSlot, s.share.Portion())
+	}
+	return b
+}
+
+// NoteWait is part of Frontend.
+func (s *Standalone) NoteWait(p phase.Phase) {
+	if p == phase.Queue {
+		s.queued.Store(true)
+	}
+}
 
 // Protocol is part of Frontend.
 func (*Standalone) Protocol() int { return 0 }

@@ -1,9 +1,9 @@
 package behaviour
 
 import (
-	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -104,7 +104,7 @@ func TestCheapWritesOvertakeCostlyOnes(t *testing.T) {
 	}, backlogShapes)
 }
 
-func TestAbandonedWritesAreDropped(t *testing.T) {
+func TestQueueKeepsWritesOfDepartedClients(t *testing.T) {
 	inShapes(t, func(t *testing.T, d *deployment) {
 		b := startBacklog(t, d)
 		send := func(counter string, first ...[]string) *client {
@@ -133,28 +133,59 @@ func TestAbandonedWritesAreDropped(t *testing.T) {
 		transaction.Close()
 		muted.Close()
 
-		late.wantNext(1)
-		_, err := late.Receive()
-		if !strings.HasPrefix(fmt.Sprint(err), "BUSY") {
-			t.Errorf("the abandoned call has returned %v", err)
-		}
-		for errors.As(err, new(nodetest.ReplyError)) {
-			_, err = late.Receive()
-		}
-		if !errors.Is(err, io.EOF) {
-			t.Errorf("after the abandoned call: %v", err)
+		for _, want := range []int{1, 1, 2, 3} {
+			late.wantNext(want)
 		}
 		prompt.wantNext(1)
 		prompt.wantNext(2)
 		b.stop()
 		nodetest.Eventually(t, "the queue is empty", func() bool { return b.stat("queued_requests") == 0 })
 		time.Sleep(time.Second)
-		d.dial(t, 0).want("[2 2 <nil> <nil> <nil> <nil>]",
+		d.dial(t, 0).want("[2 2 3 2 1 <nil>]",
 			"MGET", d.key("forgotten"), d.key("muted"), d.key("late"), d.key("single"), d.key("transaction"),
 			d.key("killed"))
-		if dropped := b.stat("dropped_requests"); dropped != 4 {
+		if dropped := b.stat("dropped_requests"); dropped != 1 {
 			t.Errorf("%d requests count as dropped", dropped)
 		}
+	}, backlogShapes)
+}
+
+// TestRetriesFillATenthOfTheSlots has a client time out and retry on a new connection, until it is refused.
+func TestRetriesFillATenthOfTheSlots(t *testing.T) {
+	inShapes(t, func(t *testing.T, d *deployment) {
+		d.configure(t, "maxclients", "100")
+		b := &backlog{deployment: d}
+		other := d.dial(t, 0)
+		for range 4 {
+			other.must(b.long("pool")...)
+		}
+		for _, p := range d.nodes() {
+			p.Machine().Disk().Slow(time.Second)
+		}
+		const tenth, pipelined = 10, 3
+		accepted := 0
+		for ; ; accepted++ {
+			c := d.dial(t, 0)
+			c.postAll(slices.Repeat([][]string{b.long("n")}, pipelined)...)
+			time.Sleep(100 * time.Millisecond)
+			_ = c.Conn.Conn.SetReadDeadline(time.Now().Add(time.Millisecond))
+			reply, _ := io.ReadAll(c.Conn.Conn)
+			c.Close()
+			if strings.HasPrefix(string(reply), "-BUSY") {
+				break
+			} else if accepted > 3*tenth {
+				t.Fatalf("%d departed clients are waiting", accepted)
+			}
+		}
+		if accepted < tenth {
+			t.Errorf("refused behind %d departed clients", accepted)
+		}
+		other.want(1, "INCR", d.key("cheap"))
+		b.stop()
+		nodetest.Eventually(t, "the backlog has run", func() bool {
+			return other.must("INCRBY", d.key("n"), "0").(int) >= accepted*pipelined
+		})
+		other.must(b.long("pool")...)
 	}, backlogShapes)
 }
 

@@ -93,13 +93,12 @@ func (f *Family) awaitReplicas(c Client, n int64, timeoutArg []byte) resp.Reply 
 		defer stop()
 	}
 	parking := connection.NewParking(c.Context(), c.Conn())
-	left := make(chan bool)
+	woken := make(chan struct{})
 	go func() {
-		gone := parking.Park(time.Time{}) == connection.ClientGone
-		if gone {
+		defer close(woken)
+		if parking.Park(time.Time{}) == connection.ClientGone {
 			cancel(nil)
 		}
-		left <- gone
 	}()
 	end := c.BeginInterruptibleWait(func(reply resp.Reply) bool {
 		cancel(unblocked{reply})
@@ -109,9 +108,7 @@ func (f *Family) awaitReplicas(c Client, n int64, timeoutArg []byte) resp.Reply 
 	failed := err != nil && ctx.Err() == nil
 	end()
 	parking.Wake()
-	if <-left {
-		c.Dismiss()
-	}
+	<-woken
 	switch u := (unblocked{}); {
 	case errors.As(context.Cause(ctx), &u) && u.reply.IsError():
 		return u.reply

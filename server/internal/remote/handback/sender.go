@@ -172,8 +172,9 @@ func (s *Sender) Before(calls []redcon.Command, urgent bool) bool {
 		for begun := time.Now(); !s.ready.Load() && time.Since(begun) < originTimeout && !c.Conn.Draining(); {
 			time.Sleep(probeInterval / 4)
 		}
-		if c.Life.HasGivenUp() {
-			return true
+		if c.Life.HasLeft() {
+			c.Desert()
+			return c.Life.Killed.Load()
 		}
 	}
 	isRejected := func(c redcon.Command) bool { return c.Args[0] == nil } // its input is gone, so it cannot be resent

@@ -20,12 +20,12 @@ const backlogMax = 1 << 30
 
 // source is where an Input gets its bytes: first the backlog, which was received while replies waited, then the socket.
 type source struct {
-	conn        net.Conn
-	raw         syscall.RawConn // below conn; nil if there is no socket
-	stream      Stream          // below conn, or nil
-	share       *Share
-	traffic     *metric.Values
-	writeFailed func() bool // Output.HasFailed
+	conn     net.Conn
+	raw      syscall.RawConn // below conn; nil if there is no socket
+	stream   Stream          // below conn, or nil
+	share    *Share
+	traffic  *metric.Values
+	isCutOff func() bool // Output.isCutOff
 
 	received atomic.Int64 // bytes
 	pieces   [][]byte     // the backlog, in smallBuffers; all but one are charged
@@ -103,10 +103,10 @@ func (s *source) clientSends() (sends bool) {
 	return sends
 }
 
-// readBacklog reads from a non-empty backlog. It fails once the connection is broken, because the client may resend the
-// same requests.
+// readBacklog reads from a non-empty backlog. It fails once the server has disconnected the client, which may resend
+// the same requests.
 func (s *source) readBacklog(p []byte) (n int, err error) {
-	if s.writeFailed() {
+	if s.isCutOff() {
 		return 0, net.ErrClosed
 	}
 	for n < len(p) && s.hasBacklog() {

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"redoubt/internal/cluster/load"
 )
 
 // TooBusy is the error for a request that was not executed because no memory was available.
@@ -50,6 +52,7 @@ type Budget struct {
 	cfg          BudgetConfig
 	begun        time.Time
 	stallTimeout atomic.Int64 // a time.Duration
+	slots        atomic.Int64 // maxclients
 	crowded      atomic.Bool  // see Share.MayQueue
 
 	mu     sync.Mutex
@@ -121,6 +124,9 @@ func (b *Budget) ConnectionsPossible(bytes int64) int {
 
 // SetStallTimeout changes how long a client may hold memory without progress while others wait.
 func (b *Budget) SetStallTimeout(d time.Duration) { b.stallTimeout.Store(int64(d)) }
+
+// SetSlots sets how many clients the node accepts: see Share.Portion.
+func (b *Budget) SetSlots(n int64) { b.slots.Store(n) }
 
 // The methods below are called with b.mu held.
 
@@ -496,6 +502,18 @@ func (s *Share) isServed() bool { return s.IsServed != nil && s.IsServed() }
 
 // MayQueue reports whether there is memory to queue replies while the commands of the client continue.
 func (s *Share) MayQueue() bool { return !s.budget.crowded.Load() }
+
+// Portion returns the largest part that the client holds of any limit on all clients.
+func (s *Share) Portion() load.Portion {
+	b := s.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return max(
+		load.PortionOf(1, b.slots.Load()),
+		load.PortionOf(int64(s.files), int64(b.cfg.Files)),
+		load.PortionOf(s.held[Connections], b.cfg.Connections),
+		load.PortionOf(s.held[Requests]+s.held[Copies]+s.held[Replies], b.cfg.Size))
+}
 
 // RepliesMax returns the most reply bytes that one client should hold at a time.
 func (s *Share) RepliesMax() int64 { return max(s.budget.cfg.Size, overflowBase) / 2 }

@@ -92,12 +92,12 @@ func New(conn net.Conn, l *Limits, t *metric.Values) *Conn {
 		share:  share,
 		limits: l,
 		source: source{
-			conn:        conn,
-			raw:         c.Socket(),
-			stream:      c.Stream(),
-			share:       share,
-			traffic:     t,
-			writeFailed: c.Out.HasFailed,
+			conn:     conn,
+			raw:      c.Socket(),
+			stream:   c.Stream(),
+			share:    share,
+			traffic:  t,
+			isCutOff: c.Out.isCutOff,
 		},
 	}
 	return c

@@ -50,6 +50,7 @@ type Output struct {
 
 	awaited   atomic.Bool // see AwaitsClient
 	evicted   atomic.Bool
+	discards  atomic.Bool // see Discard
 	writing   atomic.Bool // a goroutine is writing the queue; changes under mu
 	pooled    atomic.Bool // the queue is left to writeSome, and not to drain
 	turn      sync.Mutex  // held by writeSome, and taken before mu
@@ -68,7 +69,7 @@ type Output struct {
 }
 
 // Send writes replies. It blocks only while the queue exceeds its limit or the budget. If kept is true, the
-// connection owns b, and the caller must not use it again. Write errors surface in Conn.Read.
+// connection owns b, and the caller must not use it again.
 func (o *Output) Send(b []byte) (kept bool) {
 	kept, queued := o.Queue(b)
 	if queued > queuedPiece {
@@ -126,7 +127,7 @@ func (o *Output) checkStalled(idle time.Duration, full bool) {
 
 // Queue is a non-blocking Send. Unless b is empty, it also returns the number of bytes queued.
 func (o *Output) Queue(b []byte) (kept bool, queued int) {
-	if len(b) == 0 {
+	if len(b) == 0 || o.Discards() {
 		return false, 0
 	}
 	o.mu.Lock()
@@ -147,7 +148,7 @@ func (o *Output) Queue(b []byte) (kept bool, queued int) {
 // must call EndDirect without waiting for anything.
 func (o *Output) BeginDirect() bool {
 	o.direct.Lock()
-	if o.queueOnly || o.writing.Load() || o.secure != nil || o.stream != nil {
+	if o.queueOnly || o.writing.Load() || o.secure != nil || o.stream != nil || o.Discards() {
 		o.direct.Unlock()
 		return false
 	}
@@ -301,14 +302,14 @@ func (o *Output) drain() {
 		}
 		if piece == nil {
 			if err := o.secure.flush(); err != nil {
-				o.Fail(err)
+				o.loseReader(err)
 			}
 			continue
 		}
 		n, err := o.conn.Write(piece)
 		o.wrote(n)
 		if err != nil {
-			o.Fail(err)
+			o.loseReader(err)
 		}
 	}
 }
@@ -363,6 +364,25 @@ func signal(c chan<- struct{}) {
 	default:
 	}
 }
+
+// Discard drops all further replies, for a client that has left. Its input is still read to the end.
+func (o *Output) Discard() { o.discards.Store(true) }
+
+// Discards reports whether replies are dropped because the client has left.
+func (o *Output) Discards() bool { return o.discards.Load() }
+
+// loseReader handles a write error. The socket stays open, since it may hold writes that have arrived.
+func (o *Output) loseReader(err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.failed == nil {
+		o.Discard()
+	}
+	o.drop(err)
+}
+
+// isCutOff reports whether this side has given up on the client.
+func (o *Output) isCutOff() bool { return o.HasFailed() && !o.Discards() }
 
 // Fail gives up on the client: it drops the queue and closes the connection.
 func (o *Output) Fail(err error) {

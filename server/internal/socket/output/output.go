@@ -284,7 +284,8 @@ func (w *Writer) AwaitMemory(bytes int64) bool {
 	w.account.Release()
 	w.Flush()
 	w.Buffer = nil
-	return w.conn.AwaitSent(0) && w.account.Await(bytes)
+	w.conn.AwaitSent(0) // a client that has left may still have writes to execute
+	return w.account.Await(bytes)
 }
 
 // Drain flushes, and waits until at most backlog bytes are queued. It fails if the client reads nothing for the

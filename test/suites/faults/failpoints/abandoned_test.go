@@ -45,7 +45,7 @@ func TestClientsThatGaveUp(t *testing.T) {
 	if err := writer.Send("RPUSH", "given up", "x"); err != nil {
 		t.Fatal(err)
 	}
-	nodetest.Eventually(t, "the calls are under way", func() bool { return at.point("forward-before").Hits > tried+1 })
+	nodetest.Eventually(t, "the calls were resent", func() bool { return at.point("forward-before").Hits > tried+3 })
 	for _, c := range append(clients, writer) {
 		c.Close()
 	}
