@@ -65,7 +65,7 @@ func init() {
 	declare(status, "redoubt_requests_queued", "Costly requests that are waiting for their turn.",
 		func(s *nodeinfo.Status) uint64 { return s.Internal.Queued }).info("Stats", "queued_requests")
 	declare(status, "redoubt_requests_dropped_total",
-		"Costly requests that were not executed because their clients had stopped waiting.",
+		"Costly requests that were not executed because their clients had left or closed connections filled the queue.",
 		func(s *nodeinfo.Status) uint64 { return s.Internal.Dropped }).info("Stats", "dropped_requests")
 	declare(figures, "redoubt_command_panics_total", "Commands that panicked. The stack trace is logged.",
 		func(f *node.Figures) uint64 { return f.Panics })
