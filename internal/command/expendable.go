@@ -6,8 +6,8 @@ import (
 	"redoubt/fsm"
 )
 
-// pops are the commands with which workers take jobs, and the internal ones that wrap them.
-var pops = []string{
+// popNames are the commands with which workers take jobs, and the internal ones that wrap them.
+var popNames = []string{
 	"LPOP", "RPOP", "LMPOP", "LMOVE", "LMOVEM", "RPOPLPUSH", "SPOP", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "JSON.ARRPOP",
 	"BLPOP", "BRPOP", "BLMPOP", "BLMOVE", "BLMOVEM", "BRPOPLPUSH", "BZPOPMIN", "BZPOPMAX", "BZMPOP",
 	"XREADGROUP", "TRY", "LINEUP",
@@ -16,7 +16,8 @@ var pops = []string{
 // IsPop reports whether a call takes a job, which is lost or stranded if nobody receives the reply. A script is never a
 // pop, since it may do anything else as well.
 func IsPop(args [][]byte) bool {
-	return slices.ContainsFunc(pops, func(pop string) bool { return len(pop) == len(args[0]) && isOption(args[0], pop) })
+	name := args[0]
+	return slices.ContainsFunc(popNames, func(pop string) bool { return len(pop) == len(name) && isOption(name, pop) })
 }
 
 // IsExpendable reports whether a call is only made for its reply: it reads keys, or pops.
