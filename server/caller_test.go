@@ -324,7 +324,7 @@ func TestCallersAreAudited(t *testing.T) {
 		got += fmt.Sprintln(fields["user"], fields["call"], fields["outcome"])
 	}
 	const want = "default FLUSHALL intent\ndefault FLUSHALL ok\ndefault FLUSHALL intent\ndefault FLUSHALL ok\n" +
-		"ann AUTH denied\n"
+		"(unknown user) AUTH denied\n"
 	if got != want {
 		t.Errorf("audited:\n%swant:\n%s", got, want)
 	}
