@@ -175,6 +175,38 @@ func (r Release) Moves(t testing.TB) []Move {
 	return moves
 }
 
+// Recovery is a single node that release 0.11.0 has recovered. Its name says how:
+//
+//   - "overwritten" was rewound with --overwrite-to.
+//   - "recovered" was the last of three nodes, and has not started since redoubt recover ran without a plan.
+//   - "accepted" was rolled back behind its archive, and then got RAFT ACCEPT-LOSS.
+//   - "cloned" has found the writes of a clone in its archive.
+type Recovery struct {
+	Name     string
+	Dir      string
+	State    State
+	Replaced *State // of the subdirectory before-recovery, or nil
+	Archive  string // a directory, or ""
+	Line     string // the node's timeline in the archive
+	Archived []Call // as answered after a restore from the archive
+}
+
+// EachRecovery runs a parallel subtest on a copy of each Recovery.
+func EachRecovery(t *testing.T, test func(*testing.T, Recovery)) {
+	t.Helper()
+	const folder = "0f19b08/"
+	for _, r := range decode[[]Recovery](t, folder+"recoveries.gob.gz") {
+		t.Run(r.Name, func(t *testing.T) {
+			t.Parallel()
+			r.Dir = untar(t, folder+r.Name+"-directory.tar.gz")
+			if r.Archived != nil {
+				r.Archive = untar(t, folder+r.Name+"-archive.tar.gz")
+			}
+			test(t, r)
+		})
+	}
+}
+
 // untar unpacks a file into a new directory.
 func untar(t testing.TB, name string) (dir string) {
 	t.Helper()

@@ -61,6 +61,25 @@ func TestMoves(t *testing.T) {
 	})
 }
 
+// TestRecoveries is TestDirectory for recovered nodes, and for the directory that a recovery has replaced.
+func TestRecoveries(t *testing.T) {
+	events := map[string]string{"accepted": `{"waiver":`, "cloned": `{"foreign":`}
+	EachRecovery(t, func(t *testing.T, r Recovery) {
+		if event, ok := events[r.Name]; ok {
+			isReplayed := func(e *pb.Entry) bool {
+				return bytes.Contains(e.GetData(), []byte(event)) && r.State.Hashes[e.GetIndex()] != 0
+			}
+			if !slices.ContainsFunc(readLog(t, r.Dir), isReplayed) {
+				t.Errorf("no entry with %s is left to apply", event)
+			}
+		}
+		r.State.replay(t, r.Dir)
+		if r.Replaced != nil {
+			r.Replaced.replay(t, filepath.Join(r.Dir, "before-recovery"))
+		}
+	})
+}
+
 // replay applies the rest of the log in a data directory, and compares each hash and the final state.
 func (want *State) replay(t *testing.T, dir string) *fsm.Machine {
 	t.Helper()
@@ -197,6 +216,26 @@ func openLog(t *testing.T, dir string) *raftlog.Log {
 	return l
 }
 
+// readLog returns all entries in the log of a data directory.
+func readLog(t *testing.T, dir string) []*pb.Entry {
+	t.Helper()
+	l := openLog(t, dir)
+	defer l.Close()
+	first, err := l.FirstIndex()
+	if err != nil {
+		t.Fatal(err)
+	}
+	last, err := l.LastIndex()
+	if err != nil {
+		t.Fatal(err)
+	}
+	entries, err := l.Entries(first, last+1, 1<<30)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return entries
+}
+
 // stateMachine is what raftnode.Replay needs of a raftnode.StateMachine.
 type stateMachine struct {
 	raftnode.StateMachine
@@ -235,22 +274,8 @@ func TestDirectoryEntries(t *testing.T) { Each(t, testDirectoryEntries) }
 
 func testDirectoryEntries(t *testing.T, r Release) {
 	dir, _ := r.Directory(t)
-	l := openLog(t, dir)
-	defer l.Close()
-	first, err := l.FirstIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
-	last, err := l.LastIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
-	entries, err := l.Entries(first, last+1, 1<<30)
-	if err != nil {
-		t.Fatal(err)
-	}
 	found := map[string]int{}
-	for _, e := range entries {
+	for _, e := range readLog(t, dir) {
 		data := e.GetData()
 		if e.GetType() == pb.EntryNormal {
 			found[fmt.Sprintf("kind %d", slices.Concat(data, []byte{0})[0])]++
@@ -261,6 +286,8 @@ func testDirectoryEntries(t *testing.T, r Release) {
 		found[string(op)]++
 		found["healing"] += bytes.Count(data, []byte(`"healing":`))
 	}
+	l := openLog(t, dir)
+	defer l.Close()
 	if err := raftnode.Replay(l, stateMachine{
 		state:   openState(t, dir),
 		payload: func(p []byte) { found[fmt.Sprintf("payload %d", p[0])]++ },

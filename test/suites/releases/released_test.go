@@ -3,6 +3,7 @@
 package releases_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -89,6 +90,33 @@ func TestReleasedArchive(t *testing.T) {
 			"*")); got != "[last]" {
 			t.Errorf("the archive ends with the keys %s", got)
 		}
+	})
+}
+
+// TestReleasedRecoveries starts the nodes that a release has recovered, and restores their archives. Each node goes on
+// writing to the archive that it had.
+//
+// It is not parallel, for the same reason as TestReleasedDirectory.
+func TestReleasedRecoveries(t *testing.T) {
+	firstrelease.EachRecovery(t, func(t *testing.T, r firstrelease.Recovery) {
+		if r.Archive != "" {
+			harness.MustRun(t, "archive", "verify", r.Archive, "--line", r.Line)
+			compareCalls(harness.StartRestored(t, "--from", r.Archive, "--line", r.Line), r.Archived)
+		}
+		archive := cmp.Or(r.Archive, t.TempDir())
+		p := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t), "--archive", archive)
+		if err := os.Rename(r.Dir, p.Dir); err != nil {
+			t.Fatal(err)
+		}
+		p.Start()
+		harness.Nodes{p}.AwaitNewestVersion(t)
+		compareCalls(p, r.State.Calls)
+		p.MustDo("RAFT", "VERIFY")
+		harness.SetArchived(t, p.Process, "upgraded")
+		restored := harness.StartRestored(t, "--from", archive, "--line", p.RaftField("cluster"))
+		restored.AwaitValue("upgraded", "1")
+		restored.MustDo("DEL", "upgraded")
+		compareCalls(restored, r.State.Calls)
 	})
 }
 
