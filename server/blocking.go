@@ -101,6 +101,7 @@ func (s *session) blockHere(
 		Args: args,
 		Read: !e.Write,
 	}
+	s.exec.Pops.Attach(&call)
 	client := &blockedCall{
 		session:    s,
 		author:     s.AuthorID(),

@@ -57,6 +57,7 @@ func (r *loopRequest) makeRequest(input []byte) bool {
 		if len(p.commands) < 2 || !s.proxy.TryBegin(p.commands[0].Args) {
 			return false
 		}
+		s.proxy.UnwrapPops(p.commands)
 		p.commands = slices.Delete(p.commands, 0, 1)
 	}
 	if s.Conn.Out.IsWriting() || s.queues.MustYield(s.AuthorID()) {

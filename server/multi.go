@@ -48,6 +48,7 @@ func (s *session) enqueue(first *commands.Entry, calls []redcon.Command) (n int)
 	for e := first; ; {
 		memory := s.memoryForQueue()
 		args := s.work.memory.keep(calls[n])
+		s.exec.Pops.Copy(calls[n].Args, args)
 		if refusal := s.Multi.Add(e, args, len(calls[n].Raw), &memory); refusal.IsError() {
 			s.refuse(args, refusal)
 		} else {

@@ -135,7 +135,8 @@ func (m *commandMemory) keep(c redcon.Command) [][]byte {
 		return c.Args
 	}
 	m.returned++
-	return parseLong(bytes.Clone(c.Raw)).Args
+	args := parseLong(bytes.Clone(c.Raw)).Args
+	return args[len(args)-len(c.Args):] // see proxied.Control.UnwrapPops
 }
 
 // release recycles the memory if all of the pipeline's commands were returned, and abandons it otherwise.

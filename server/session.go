@@ -98,6 +98,9 @@ func serveCommands(conn redcon.Conn, first redcon.Command) {
 	if (s.Conn.In.More() || s.Profile.Received < s.Conn.In.Requests()) && len(s.work.commands) < pipelineMax {
 		return
 	}
+	if s.proxy != nil {
+		s.proxy.UnwrapPops(s.work.commands)
+	}
 	s.executePipeline(s.work.commands)
 	s.loop.notePipeline(!s.early && s.Profile.Last.Load().IsQuick())
 	s.releasePipeline()

@@ -35,7 +35,7 @@ type Sleeper interface {
 }
 
 // wait is the state of a routed blocking call. It is the router's half of the offer protocol described in package
-// blocking. Once the call has started to wait, it survives the loss of a proxy unless a pop is in flight.
+// blocking. Once the call has started to wait, it survives the loss of a proxy. A pop in flight is recovered.
 type wait struct {
 	client    *Client
 	sleeper   Sleeper
@@ -137,10 +137,12 @@ func (w *wait) runThrough(p *proxy) resp.Reply {
 	w.inFlight = w.call.writes() && (busy || !offers)
 	w.sent = time.Now()
 	p.waiting.Store(nil)
-	c.send(p, begin, w.call.Args)
+	ids := c.identify(p.shard, w.call)
+	c.send(p, begin, ids.wrap(0, w.call.Args))
 	if offers {
 		if reply, ended := w.awaitOffers(p); ended {
 			p.close()
+			c.pool.release(ids)
 			return reply
 		}
 	} else {
@@ -150,7 +152,13 @@ func (w *wait) runThrough(p *proxy) resp.Reply {
 		}
 		w.takeNotice(p)
 	}
-	reply := c.settle(p.shard, w.inFlight, p.read())
+	var reply resp.Reply
+	if w.inFlight {
+		reply = c.receive(p, w.call, ids)
+	} else {
+		reply = p.read()
+		c.pool.release(ids)
+	}
 	// With no pop in flight, UNCERTAIN only concerns the call's place in the queue, so it is safe to retry.
 	if reply.Cause == resp.CauseClosing || reply.Cause == resp.CauseUncertain && !w.inFlight {
 		p.close()

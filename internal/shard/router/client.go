@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
@@ -50,6 +51,10 @@ type Host interface {
 	// Transact is like Do, but runs the calls as a transaction. It returns either the replies or the transaction's
 	// error.
 	Transact(calls []Call) (replies []resp.Reply, failure resp.Reply)
+	// RecoverPop executes command.RecoverPopCall at the node's own shard.
+	RecoverPop(id fsm.PopID) resp.Reply
+	// HasLeft reports whether the client has disconnected, whatever its calls are.
+	HasLeft() bool
 	// Reserve charges buffered reply bytes to the client, and reports whether they fit its budget.
 	Reserve(bytes int64) bool
 	// Abandoned reports whether the client has disconnected, in which case a delayed call is not executed.
@@ -85,6 +90,7 @@ type Client struct {
 	encodedBegin []byte
 
 	refusesWrites bool
+	recovered     time.Time // when the outcome of a pop was last recovered
 
 	watch    watch
 	listener *listener // nil unless the client tracks prefixes
@@ -269,8 +275,20 @@ func (c *Client) ask(to shard.ID, call Call) resp.Reply {
 	if p == nil {
 		return refusal
 	}
-	c.send(p, Begin{DB: call.DB}, call.Args)
-	return withoutForgedCause(call, c.settle(to, call.writes(), p.read()))
+	ids := c.identify(to, call)
+	c.send(p, Begin{DB: call.DB}, ids.wrap(0, call.Args))
+	return withoutForgedCause(call, c.receive(p, call, ids))
+}
+
+// receive returns the reply to a call that was sent alone.
+func (c *Client) receive(p *proxy, call Call, ids popIDs) resp.Reply {
+	reply := c.readPop(p, ids)
+	settled := c.settle(p.shard, call.writes(), reply)
+	if ids.inDoubt(&reply) {
+		return c.recoverCall(call, ids, reply)
+	}
+	c.pool.release(ids)
+	return settled
 }
 
 // settle finalizes the reply from another shard, turning the lost reply of a write into UNCERTAIN.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
@@ -69,6 +70,10 @@ func (stageHost) Abandoned() bool               { return false }
 func (stageHost) Invalidate(shard.ID, []string) {}
 
 func (stageHost) ShownAs() (addr, name string) { return "", "" }
+
+func (stageHost) RecoverPop(fsm.PopID) resp.Reply { return resp.ArrayOf() }
+
+func (stageHost) HasLeft() bool { return false }
 
 func (h stageHost) DoSome(calls []Call) []resp.Reply { return h.Do(calls) }
 

@@ -33,6 +33,11 @@ const (
 	VerbUnblock = "UNBLOCK"
 	// VerbListen, with prefixes, is CLIENT TRACKING ON BCAST NOLOOP: see Begin.Author.
 	VerbListen = "LISTEN"
+	// VerbPop takes an fsm.PopID and a call, and executes the call so that its reply is recorded. It needs
+	// gate.RepeatablePops, and so does VerbRecover.
+	VerbPop = "POP"
+	// VerbRecover takes an fsm.PopID, and has the reply of command.RecoverPopCall.
+	VerbRecover = "RECOVER"
 )
 
 func control(verb string, args ...[]byte) [][]byte {

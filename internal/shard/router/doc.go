@@ -6,7 +6,7 @@
 // tracks keys there. Commands and replies travel as RESP, so replies pass through unchanged.
 //
 // A command is retried only if it is read-only or was definitely not executed. A write whose reply is lost returns
-// UNCERTAIN.
+// UNCERTAIN, unless it is a pop, whose reply is recovered.
 //
 //	scope.go        determines which shards a command involves
 //	commands.go     the table of commands with special routing
@@ -15,6 +15,7 @@
 //	proxy.go        one connection to another shard
 //	control.go      control messages between router and proxy
 //	retry.go        retries and redirects
+//	pops.go         recovers the replies to pops
 //	reply.go        buffers and decodes replies
 //	pipeline.go     runs a pipeline on several shards concurrently
 //	step.go         a call or a transaction in a pipeline

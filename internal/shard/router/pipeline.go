@@ -238,6 +238,7 @@ func (p *pipeline) send() {
 			continue
 		}
 		for i := p.nextOn(n, p.next); i < p.end; i = p.nextOn(n, i+1) {
+			p.client.identifyStep(l.to, &p.steps[i])
 			p.args = p.steps[i].appendArgs(p.args)
 		}
 		p.client.send(l.proxy, Begin{DB: p.steps[p.next].DB}, p.args...)
@@ -266,6 +267,10 @@ func (p *pipeline) receive() {
 		}
 		p.emitDue()
 	}
+	if p.next < p.end {
+		p.recoverSteps()
+		p.emitDue()
+	}
 }
 
 func (p *pipeline) read(i int) {
@@ -275,11 +280,19 @@ func (p *pipeline) read(i int) {
 		l.proxy.readShort() // if CLIENT CACHING has failed, so does the step
 	}
 	var reply resp.Reply
-	if s.queue == nil {
-		reply = l.proxy.read()
-	} else {
+	switch {
+	case s.queue != nil:
 		t := Transaction{Calls: s.queue, Streamed: i == p.next}
-		reply = execReply(p.client.readExec(l.to, l.proxy, &t, len(s.queue)+1))
+		reply = execReply(p.client.readExec(l.proxy, &t, len(s.queue)+1))
+	case i == p.next:
+		reply = p.client.readPop(l.proxy, s.ids)
+	default:
+		reply = p.client.keep(l.proxy.read(), s.writes())
+	}
+	if s.ids.inDoubt(&reply) {
+		s.doubt = new(reply)
+		p.client.settle(l.to, true, reply)
+		return
 	}
 	// A read that precedes an uncertain write is not retried either, because it might then observe that write.
 	reply = p.client.settle(l.to, i <= l.lastWrite, reply)
@@ -289,8 +302,6 @@ func (p *pipeline) read(i int) {
 		l.failure = reply
 	case s.queue != nil:
 		s.reply = reply
-	case i > p.next:
-		s.reply = p.client.keep(withoutForgedCause(s.Call, reply), s.writes())
 	default:
 		s.reply = withoutForgedCause(s.Call, reply)
 	}
@@ -300,6 +311,7 @@ func (p *pipeline) emitDue() {
 	for ; p.next < len(p.steps) && p.steps[p.next].answered(); p.next++ {
 		s := &p.steps[p.next]
 		p.client.NoteOutcome(s.lead(), &s.reply)
+		p.client.pool.release(s.ids)
 		s.emit(p.emit)
 		*s = step{}
 	}

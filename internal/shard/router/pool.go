@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/internal/shard"
 )
 
@@ -21,6 +22,9 @@ type Pool struct {
 
 	mu   sync.Mutex
 	idle map[poolKey]*idleProxies
+
+	sequence uint64   // the last fsm.PopID.Sequence
+	records  []uint64 // the values of fsm.PopID.Record that are free
 }
 
 type poolKey struct {
@@ -69,6 +73,30 @@ func (pool *Pool) put(key poolKey, p *proxy) {
 		pool.trimLater(key)
 	}
 	idle.stack = append(idle.stack, p)
+}
+
+// newPopID returns the ID for an attempt of a pop.
+func (pool *Pool) newPopID(slot uint16) fsm.PopID {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	pool.sequence++
+	id := fsm.PopID{Record: rand.Uint64(), Sequence: pool.sequence, Slot: slot}
+	if last := len(pool.records) - 1; last >= 0 {
+		id.Record = pool.records[last]
+		pool.records = pool.records[:last]
+	}
+	return id
+}
+
+// release lets later pops use the records of an attempt, which can then no longer be executed or recovered.
+func (pool *Pool) release(ids popIDs) {
+	for _, id := range ids {
+		if id != (fsm.PopID{}) {
+			pool.mu.Lock()
+			pool.records = append(pool.records, id.Record)
+			pool.mu.Unlock()
+		}
+	}
 }
 
 func (pool *Pool) trimLater(key poolKey) { time.AfterFunc(idleMax/2, func() { pool.trim(key) }) }

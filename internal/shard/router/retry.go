@@ -76,7 +76,7 @@ func (c *Client) again(retry *backoff, to shard.ID, reply *resp.Reply) bool {
 	if !isMoved(reply) || retry.retries%(promptRetries+1) == 0 { // a hint may name a shard that has left
 		clear(c.hints)
 	}
-	if time.Since(retry.begun) < c.timeout {
+	if min(time.Since(retry.begun), time.Since(c.recovered)) < c.timeout { // a recovery has no time limit
 		await.Sleep(c.ctx, delay)
 		if c.ctx.Err() == nil && !c.host.Abandoned() {
 			return true

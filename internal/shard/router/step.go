@@ -16,6 +16,9 @@ type step struct {
 	slot  uint16
 	leg   int        // in the current stretch
 	reply resp.Reply // for a transaction, the reply to EXEC
+
+	ids   popIDs      // of the current attempt
+	doubt *resp.Reply // the reply that has left the outcome of that attempt unknown, or nil
 }
 
 // appendSteps groups calls into steps.
@@ -84,15 +87,25 @@ func (c *Client) placeOf(s *step, v *shard.View) uint16 {
 	return nowhere
 }
 
+// identifyStep gives a step the IDs for its next attempt.
+func (c *Client) identifyStep(to shard.ID, s *step) {
+	c.pool.release(s.ids)
+	if s.queue == nil {
+		s.ids = c.identify(to, s.Call)
+	} else {
+		s.ids = c.identify(to, s.queue...)
+	}
+}
+
 // appendArgs appends what a proxy needs to execute the step.
 func (s *step) appendArgs(args [][][]byte) [][][]byte {
 	if s.Cached {
 		args = append(args, [][]byte{[]byte("CLIENT"), []byte("CACHING"), []byte("YES")})
 	}
 	if s.queue == nil {
-		return append(args, s.Args)
+		return append(args, s.ids.wrap(0, s.Args))
 	}
-	args, _ = appendTransaction(args, s.DB, s.queue) // a step has one database
+	args, _ = appendTransaction(args, s.DB, s.queue, s.ids) // a step has one database
 	return args
 }
 

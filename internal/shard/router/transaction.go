@@ -201,16 +201,22 @@ type outcome func() (replies []resp.Reply, whole resp.Reply)
 
 // sendExec sends a transaction to another shard.
 func (c *Client) sendExec(to shard.ID, p *proxy, t *Transaction) outcome {
-	db, calls, selects := t.encode()
+	ids := c.identify(to, t.Calls...)
+	db, calls, selects := t.encode(ids)
 	c.send(p, Begin{DB: db}, calls...)
 	return func() ([]resp.Reply, resp.Reply) {
-		replies, whole := c.readExec(to, p, t, len(calls)-1)
-		return withoutSelects(replies, selects), whole
+		replies, whole := c.readExec(p, t, len(calls)-1)
+		settled := c.settle(to, slices.ContainsFunc(t.Calls, Call.writes), whole)
+		if ids.inDoubt(&whole) {
+			return c.recoverUnit(ids)
+		}
+		c.pool.release(ids)
+		return withoutSelects(replies, selects), settled
 	}
 }
 
 // readExec reads the replies to a number of calls, and to the VerbExec that follows them.
-func (c *Client) readExec(to shard.ID, p *proxy, t *Transaction, calls int) (replies []resp.Reply, whole resp.Reply) {
+func (c *Client) readExec(p *proxy, t *Transaction, calls int) (replies []resp.Reply, whole resp.Reply) {
 	var refusal resp.Reply // the first error while queueing
 	for range calls {
 		if reply := p.readShort(); reply.IsError() && !refusal.IsError() && reply.Cause != resp.CauseReplyLost {
@@ -229,24 +235,24 @@ func (c *Client) readExec(to shard.ID, p *proxy, t *Transaction, calls int) (rep
 	case refusal.IsError():
 		return nil, resp.ExecAborted(refusal)
 	}
-	return replies, c.settle(to, writes, whole)
+	return replies, whole
 }
 
 // encode returns the calls for a proxy, and their initial database. See appendTransaction for selects.
-func (t *Transaction) encode() (db int, calls [][][]byte, selects []int) {
+func (t *Transaction) encode(ids popIDs) (db int, calls [][][]byte, selects []int) {
 	if w := t.Expected; w != nil {
 		db = w.DB
 		calls = append(calls, control(VerbExpect, w.Key, strconv.AppendUint(nil, w.Version, 10)))
 	} else if len(t.Calls) > 0 {
 		db = t.Calls[0].DB
 	}
-	calls, selects = appendTransaction(calls, db, t.Calls)
+	calls, selects = appendTransaction(calls, db, t.Calls, ids)
 	return db, calls, selects
 }
 
 // appendTransaction appends a queue between VerbMulti and VerbExec, for a proxy that has selected db. selects holds the
 // positions of the inserted SELECTs in the reply to EXEC.
-func appendTransaction(calls [][][]byte, db int, queue []Call) (all [][][]byte, selects []int) {
+func appendTransaction(calls [][][]byte, db int, queue []Call, ids popIDs) (all [][][]byte, selects []int) {
 	calls = append(calls, control(VerbMulti))
 	for i, call := range queue {
 		if call.DB != db {
@@ -254,7 +260,7 @@ func appendTransaction(calls [][][]byte, db int, queue []Call) (all [][][]byte, 
 			calls = append(calls, [][]byte{[]byte("SELECT"), resp.Decimal(int64(db))})
 			selects = append(selects, i+len(selects))
 		}
-		calls = append(calls, call.Args)
+		calls = append(calls, ids.wrap(i, call.Args))
 	}
 	return append(calls, control(VerbExec)), selects
 }

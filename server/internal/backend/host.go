@@ -150,6 +150,10 @@ func (h *host) Transact(calls []router.Call) ([]resp.Reply, resp.Reply) {
 	return req.Replies, resp.Reply{}
 }
 
+func (h *host) RecoverPop(id fsm.PopID) resp.Reply { return h.exec.RecoverPop(id) }
+
+func (h *host) HasLeft() bool { return h.origin.HasLeft() }
+
 // caches reports whether to track the keys of calls. Tracking too many only causes needless invalidations.
 func (h *host) caches(calls []router.Call) bool {
 	return !h.uncached || slices.ContainsFunc(calls, func(c router.Call) bool { return c.Cached })

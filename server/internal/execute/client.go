@@ -107,6 +107,9 @@ type Client struct {
 	// identifies a call that is attempted again.
 	intents map[*[]byte]*auditlog.Event
 
+	// Pops is nil unless the client is a router that has sent a pop.
+	Pops PopIDs
+
 	// Pipelines is set if the client resubmits the calls that Run leaves unanswered.
 	Pipelines bool
 	// IsPeer is set if the client is another node, which shows the calls to MONITOR itself.
@@ -244,6 +247,9 @@ func (c *Client) Transact(b Backend, seg *Segment, recheck Recheck) error {
 // unless a handler such as that of HELLO runs between them.
 func (c *Client) describe(seg *Segment) {
 	c.Front.Describe(seg.Request)
+	for i := 0; len(c.Pops) > 0 && i < len(seg.Request.Calls); i++ {
+		c.Pops.Attach(&seg.Request.Calls[i])
+	}
 	seg.Request.Internal.SearchTimeout = dynamic.SearchTimeout.Get(c.Config.Settings)
 	seg.Request.Internal.Timer = startTimer
 	if !c.Config.Encodes {

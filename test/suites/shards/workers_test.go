@@ -20,8 +20,8 @@ type workshop struct {
 	router *nodetest.Process
 }
 
-func startWorkshop(t *testing.T, homeNodes, cacheNodes int) workshop {
-	c := shardtest.NewShards(t, "", "--request-timeout", "5s")
+func startWorkshop(t *testing.T, homeNodes, cacheNodes int, flags ...string) workshop {
+	c := shardtest.NewShards(t, "", append(flags, "--request-timeout", "5s")...)
 	c.Found(homeNodes).MustDo("SHARD", "SPREAD", "0", "cache:")
 	router := c.Add(cacheNodes).Nodes[0]
 	c.AwaitBalanced()
@@ -181,7 +181,7 @@ func TestAcceptedOfferIsNotRepeated(t *testing.T) {
 		w.push(2)
 		time.Sleep(600 * time.Millisecond)
 		home.LinkTo(w.router).Reset()
-		w.want(worker, "UNCERTAIN")
+		w.want(worker, "[q 0]")
 		if left := home.MustDo("LLEN", "q"); left != 1 {
 			t.Errorf("%v of 2 jobs are left", left)
 		}
@@ -199,9 +199,8 @@ func TestSlowRouterGetsOneOfferForOneJob(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 		link.Reset()
 		link.Heal()
-		w.want(workers[0], "UNCERTAIN")
 		w.push(4)
-		for _, worker := range workers[1:] {
+		for _, worker := range workers {
 			w.want(worker, "[q ")
 		}
 	})

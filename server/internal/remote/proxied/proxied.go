@@ -99,7 +99,7 @@ func TransactionCommand(args [][]byte) [][]byte {
 // TryBegin executes a router.VerbBegin for an event loop. It returns false if args is another call, or might block.
 // The verb is idempotent, so the loop may still leave the whole pipeline to the connection's goroutine afterwards.
 func (c *Control) TryBegin(args [][]byte) bool {
-	if len(args) < 2 || string(args[0]) != router.Command || string(args[1]) != router.VerbBegin {
+	if !isBegin(args) {
 		return false
 	}
 	begin, ok := router.ParseBegin(args[2:])
@@ -165,6 +165,8 @@ func (c *Control) execute(verb string, args [][]byte) resp.Reply {
 		return resp.Reply{}
 	case verb == router.VerbExpect && len(args) == 2:
 		return c.expectVersion(args[0], args[1])
+	case verb == router.VerbRecover && len(args) == 1:
+		return c.recoverPop(args[0])
 	case verb == router.VerbMulti:
 		return c.client.Multi.Begin(c.client.SelectedDB())
 	case verb == router.VerbListen:
