@@ -92,8 +92,8 @@ func WatchedKeys(call *fsm.Call, reply *resp.Reply) []fsm.Watched {
 	return watched
 }
 
-// KeepMissing reduces the watch of a WatchCall to the keys that it found missing, and appends it to watches unless there
-// are none.
+// KeepMissing reduces the watch of a WatchCall to the keys that it found missing, and appends it to watches unless
+// there are none.
 func KeepMissing(watches []*absentkeys.Watch, w *absentkeys.Watch, found []fsm.Watched) []*absentkeys.Watch {
 	missing := map[string]bool{}
 	for _, key := range found {

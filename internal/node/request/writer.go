@@ -22,8 +22,8 @@ const (
 	largeWriteBytes = 1 << 20
 	// reusedPayloadMax limits the capacity of payload buffers that are reused.
 	reusedPayloadMax = 256 << 10
-	// doubtsMax is the number of attempts after which a watched key counts as changed if the log is still in doubt. Only
-	// incessant swaps of its database, or slot moves, cause more than one such attempt.
+	// doubtsMax is the number of attempts after which a watched key counts as changed if the log is still in doubt.
+	// Only incessant swaps of its database, or slot moves, cause more than one such attempt.
 	doubtsMax = 16
 )
 
