@@ -172,6 +172,10 @@ func (*nearShard) IsDownFor(shard.ID, time.Duration) bool { return false }
 
 func (*nearShard) SplitsKeys() bool { return true }
 
+func (*nearShard) HasLeft() bool { return false }
+
+func (*nearShard) RecoverPop(fsm.PopID) resp.Reply { return resp.ArrayOf() }
+
 // Do answers a call that concerns all shards, such as KEYS.
 func (*nearShard) Do([]router.Call) []resp.Reply { return []resp.Reply{resp.NewArray(nil)} }
 
