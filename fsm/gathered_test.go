@@ -87,7 +87,7 @@ func TestLargeReadsGiveUpWithoutMemory(t *testing.T) {
 	exhausted := true
 	o := testOptions(t, vfs.NewMem())
 	o.Version = gate.Next
-	o.MemoryExhausted = func() bool { return exhausted }
+	o.MemoryExhausted = func(int64) bool { return exhausted }
 	o.Exec = func(tx *Txn, args [][]byte) resp.Reply {
 		megabytes, _ := ParseInt(args[1])
 		gathered := tx.Gather()

@@ -11,7 +11,7 @@ const (
 	largeReadShare = 64
 	// A large read is quick if it holds at most 1/quickReadShare of the limit, and does not use the disk.
 	quickReadShare = 4
-	// A read that holds at most 1/sparedReadShare of the limit does not fail for lack of memory, which others have used.
+	// A read that holds at most 1/sparedReadShare of the limit never fails for lack of memory.
 	sparedReadShare = 16
 )
 
@@ -30,7 +30,7 @@ func newLargeReadSeats() largeReadSeats {
 
 // throttleLargeRead acquires a seat if a read is large. Logged calls run one at a time anyway.
 func (tx *Txn) throttleLargeRead(bytes, limit int64) {
-	if bytes > limit/sparedReadShare {
+	if bytes > limit/sparedReadShare && bytes < limit { // a script claims the whole limit, and watches its own memory
 		tx.refuseIfExhausted(bytes, limit)
 	}
 	if bytes <= limit/largeReadShare || tx.InLog() {
@@ -45,16 +45,17 @@ func (tx *Txn) throttleLargeRead(bytes, limit int64) {
 	}
 }
 
-// refuseIfExhausted ends a read that holds so many bytes if the process has no more memory, and checks again after
-// each megabyte. The size limit is the same on all nodes, so a small one would spend its time collecting garbage or be
-// killed before the read reaches it. Writes must have the same result everywhere, and streamed replies must continue.
+// refuseIfExhausted ends a read that holds so many bytes if the process has no room for a copy of them, which a
+// growing buffer needs. It checks once per megabyte. The size limit is the same on all nodes, so a small one would
+// spend its time collecting garbage or be killed before the read reaches it. Writes must have the same result
+// everywhere, and streamed replies must continue.
 func (tx *Txn) refuseIfExhausted(bytes, limit int64) {
 	isRead := tx.mode == modeRead || tx.mode == modeBetween
 	if !isRead || tx.env.exhausted == nil || bytes>>20 == tx.replies.checkedMB {
 		return
 	}
 	tx.replies.checkedMB = bytes >> 20
-	if tx.env.exhausted() {
+	if tx.env.exhausted(bytes) {
 		tx.replies.checkedMB = 0
 		tx.refuse(resp.NewError(fmt.Sprintf("ERR this node has too little memory left for this read, which may "+
 			"otherwise hold %d MB (cache-bytes): ask for fewer elements at a time, or give it more memory", limit>>20)))

@@ -55,8 +55,9 @@ type Options struct {
 	// MemoryShort reports whether the process is under memory pressure, in which case long reads run one at a time. It
 	// may be nil.
 	MemoryShort func() bool
-	// MemoryExhausted reports whether the heap cannot grow any further, in which case large reads fail. It may be nil.
-	MemoryExhausted func() bool
+	// MemoryExhausted reports whether the heap cannot grow by more bytes, in which case a large read fails. It may be
+	// nil.
+	MemoryExhausted func(more int64) bool
 	// Failed is called with the first error that makes the state unreliable, whether from Apply or from Pebble's
 	// background work. The replica must then stop. Failed must not block, and may be nil.
 	Failed func(error)
@@ -107,8 +108,8 @@ type environment struct {
 	views       viewSet
 	seeds       atomic.Uint64 // see localSeed
 	largeReads  largeReadSeats
-	memoryShort func() bool // may be nil
-	exhausted   func() bool // Options.MemoryExhausted
+	memoryShort func() bool           // may be nil
+	exhausted   func(more int64) bool // Options.MemoryExhausted
 	// interrupted is done once Machine.Interrupt was called.
 	interrupted context.Context
 	interrupt   context.CancelFunc

@@ -22,6 +22,9 @@ const (
 	// availablePart is the percentage of the available memory up to which the process may grow while such a script
 	// runs.
 	availablePart = 85
+	// A small node leaves reserveMin bytes, but gives smallPart percent. The program and the runtime take a larger
+	// share there, so the collector would run continuously before the heap reached availablePart.
+	reserveMin, smallPart = 96 << 20, 60
 )
 
 // Outside holds the process-level hooks used for script limits and logging.
@@ -95,7 +98,7 @@ func (s *Scripts) memoryMax() int64 {
 // available returns how many bytes the process may use.
 func (s *Scripts) available() int64 {
 	if o := s.outside.Load(); o != nil && o.Available > 0 {
-		return o.Available / 100 * availablePart
+		return min(o.Available/100*availablePart, max(o.Available-reserveMin, o.Available/100*smallPart))
 	}
 	return math.MaxInt64
 }

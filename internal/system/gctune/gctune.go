@@ -127,14 +127,14 @@ func ceiling(available int64) int64 {
 	return min(available/5*4, max(available-outsideHeap, available/2))
 }
 
-// Exhausted reports whether the live heap is so close to the highest memory limit that the collector runs almost
-// continuously. It may collect garbage.
-func Exhausted() bool {
-	if !isExhausted(liveBytes(), memory.Usable()) {
+// Exhausted reports whether more bytes would bring the live heap so close to the highest memory limit that the
+// collector runs almost continuously. It may collect garbage.
+func Exhausted(more int64) bool {
+	if !isExhausted(liveBytes()+more, memory.Usable()) {
 		return false
 	}
 	runtime.GC() // the last collection may have seen an earlier large reply
-	return isExhausted(liveBytes(), memory.Usable())
+	return isExhausted(liveBytes()+more, memory.Usable())
 }
 
 func isExhausted(live, available int64) bool {
