@@ -150,8 +150,8 @@ var clientCommands = []Spec{
 				"Does not count what the connection does as use of the keys.").withSyntax("(enabled: ON | OFF)"),
 			differing(clientSpec("PAUSE", -3, clientAdminFlags, "3.0.0", nil,
 				"Stops the calls of all clients for a time."),
-				"Covers all nodes, and answers `UNCERTAIN` if one is silent. A node that restarts is no longer paused. "+
-					"Keys still expire. `AUTH` and `redoubt status` still work.").
+				"Covers all nodes, and answers `UNCERTAIN` if one is silent. A node that restarts is no longer "+
+					"paused. Keys still expire. `AUTH` and `redoubt status` still work.").
 				withSyntax("timeout:integer [mode: WRITE | ALL]"),
 			clientSpec("REPLY", 3, clientFlags, "3.2.0", nil,
 				"Turns the replies to the connection on or off.").withSyntax("(action: ON | OFF | SKIP)"),

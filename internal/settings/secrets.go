@@ -68,7 +68,8 @@ func loadOrGenerate(file string, log *zap.Logger) (*wire.Secrets, error) {
 	if !exists(file) {
 		err := atomicfile.Create(file, 0o600, strings.NewReader(newSecret()+"\n"))
 		if err != nil && !errors.Is(err, fs.ErrExist) {
-			return nil, fmt.Errorf("--auto-secret-file: %w; make the directory writable, or set %s", err, secretVariable)
+			return nil, fmt.Errorf("--auto-secret-file: %w; make the directory writable, or set %s",
+				err, secretVariable)
 		}
 	}
 	return wire.LoadSecrets(file, log)

@@ -108,7 +108,8 @@ func TestNodesGenerateOneSecret(t *testing.T) {
 		starting.Go(func() { found[i] = load() })
 	}
 	starting.Wait()
-	if found = slices.Compact(append(found, load())); len(found) != 1 || found[0] == "none" {
+	found = slices.Compact(append(found, load()))
+	if len(found) != 1 || found[0] == "none" {
 		t.Errorf("the nodes have the secrets %q", found)
 	}
 	const stated = "the secret of the operator"

@@ -77,7 +77,7 @@ func (g *Closers) Finish() error {
 		case count == 1:
 			owed = owed[1:]
 		case count > 1 || time.Now().After(deadline):
-			what := fmt.Sprintf("%s of a closed connection was executed %d times, unlike its twin", owed[0].token, count)
+			what := fmt.Sprintf("%s of a closed connection has run %d times, unlike its twin", owed[0].token, count)
 			return violation(what, owed[0].call, final)
 		default:
 			time.Sleep(Beat)
