@@ -69,7 +69,9 @@ func (d *drafter) firstLarge(req *fsm.Request, calls []fsm.Call) int {
 		return -1
 	}
 	for i := range calls {
-		if c := &calls[i]; c.Makes && !c.Read && !c.Internal.Unit.InTransaction() && d.isLarge(c) {
+		c := &calls[i]
+		isAlone := !c.Internal.Unit.InTransaction() && c.Internal.Pop == nil // a routed pop is one unit with its record
+		if c.Makes && !c.Read && isAlone && d.isLarge(c) {
 			return i
 		}
 	}

@@ -92,6 +92,22 @@ func TestInterruptedPopRunsOnce(t *testing.T) {
 	})
 }
 
+// TestRoutedPopOfLargeSet pops enough for a local call to be drafted, which a call with a record must not be.
+func TestRoutedPopOfLargeSet(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		const members = 6000
+		w := startWorkshop(t, 1, 1)
+		add := []string{"SADD", "set"}
+		for i := range members {
+			add = append(add, fmt.Sprintf("%01000d", i))
+		}
+		w.Home().Nodes[0].MustDo(add...)
+		if popped, _ := w.router.MustDo("SPOP", "set", "1000000").([]any); len(popped) != members {
+			t.Errorf("SPOP returns %d of %d members", len(popped), members)
+		}
+	})
+}
+
 // TestLongPopOutlastsOutage loses the leader with the reply, so a follower has to have recorded it.
 func TestLongPopOutlastsOutage(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
