@@ -505,6 +505,7 @@ func TryCall(call fsm.Call, node, number uint64) fsm.Call {
 
 // LineUpCall returns a call that only announces that the client waits. With number 0 it has no effect.
 func LineUpCall(call fsm.Call, node, number uint64) fsm.Call {
+	call.Internal.Pop = nil // its reply must not replace the recorded one of an attempt that is logged before it
 	return queueCall("LINEUP", call, node, number)
 }
 
