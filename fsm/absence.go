@@ -29,8 +29,13 @@ import (
 // Removing a trap is always safe, since it only causes another attempt. That is done if keys arrive without being
 // written, and when a node has not come back for its traps.
 
-// trapMillis is how long traps wait for the next attempt of their transaction.
-const trapMillis = 10_000
+const (
+	// trapMillis is how long traps wait for the next attempt of their transaction.
+	trapMillis = 10_000
+	// trapsMax bounds the traps, because each change rewrites them all. A transaction whose traps do not fit has to find
+	// a moment without doubt, or fails like one whose keys have changed.
+	trapsMax = 1 << 14
+)
 
 // noteStored maintains the evidence for trapUnlessAbsent when the row of a key is replaced or deleted.
 func (tx *Txn) noteStored(hash uint64, r *replacement) {
@@ -85,6 +90,9 @@ func (tx *Txn) trapUnlessAbsent(watched []Watched, a payload.Absence) (id uint64
 		return 0
 	}
 	id = tx.ks.NextVersion(tx.entry.index, tx.clock.now)
+	if tx.ks.Traps.Len()+len(missing) > trapsMax {
+		return id
+	}
 	traps := make([]keyspace.Trap, len(missing))
 	for i, w := range missing {
 		traps[i] = keyspace.Trap{

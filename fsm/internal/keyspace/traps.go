@@ -48,6 +48,9 @@ func (s *Traps) orEmpty() *Traps { return cmp.Or(s, &noTraps) }
 
 var noTraps Traps
 
+// Len returns the number of traps.
+func (s *Traps) Len() int { return len(s.orEmpty().byHash) }
+
 // Count returns how many traps have an ID.
 func (s *Traps) Count(id uint64) (n int) {
 	for _, t := range s.orEmpty().byHash {
