@@ -57,6 +57,7 @@ func (s *session) awaitUnpaused(e *commands.Entry, args [][]byte) bool {
 	expendable := s.isExpendable(e, args)
 	if !expendable && s.HasTooManyDeparted() { // clients that time out and retry would take all connections
 		s.refuse(args, resp.Busy)
+		s.Leaving = !e.Replicates // later writes must not run without their SELECT or MULTI
 		return false
 	}
 	s.Out.Flush()
