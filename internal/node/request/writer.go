@@ -105,8 +105,11 @@ func (w *Writer) encode(req *fsm.Request) *raftnode.Proposal {
 	p.Payload, p.Rest = fsm.SplitRequest(p.Payload[:0], req, together)
 	p.Context = req
 	p.Calls = len(req.Calls)
-	p.Awaited = awaited(req)
 	p.LargeResult = command.MayDeliver(req.Calls)
+	p.Awaited = nil
+	if p.LargeResult {
+		p.Awaited = awaited(req)
+	}
 	if len(p.Rest) > 0 || len(p.Payload) >= largeWriteBytes {
 		memory.MakeRoom(p.Size())
 	}

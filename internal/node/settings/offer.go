@@ -16,8 +16,8 @@
 //  1. It passes a read barrier, and compares its values with the settings and the record.
 //  2. If any differ, it asks the other members for theirs, outside the log. A node that does not answer, because it is
 //     down or runs an older release, has not agreed yet.
-//  3. It logs one call that applies the agreed edits and replaces the record, unless the record has changed since step
-//  1. Each edit is thus applied once. One that is reverted before all nodes have it leaves no trace.
+//  3. It logs one call that applies the agreed edits and replaces the record, unless the record has changed since the
+//     first step. Each edit is thus applied once. One that is reverted before all nodes have it leaves no trace.
 package settings
 
 import (

@@ -38,7 +38,7 @@ const recoverMax = fsm.PopTTL * time.Millisecond / 2
 func mayLose(calls []Call) bool {
 	var removes, returns bool
 	for _, call := range calls {
-		delivers := command.MayDeliver([]fsm.Call{call.Spec.CallOf(call.DB, call.Args)}) && call.writes()
+		delivers := call.writes() && command.MayDeliver([]fsm.Call{call.Spec.CallOf(call.DB, call.Args)})
 		removes = removes || delivers
 		returns = returns || delivers && call.Spec.Category != command.CategoryGeneric || call.Spec.ReadsValue()
 	}

@@ -98,8 +98,9 @@ func (t *Tracker) noteClaim(id uint64, c claim) {
 func (t *Tracker) claimants(nodes Nodes) Nodes {
 	all := slices.DeleteFunc(slices.Clone(nodes), func(p Node) bool {
 		c := t.claims[p.ID]
-		return !p.Voter || c.term == 0 || time.Since(c.renewed) > downAfter ||
-			!p.Master && slices.Contains(t.cfg.Unreached(), p.ID)
+		silence := time.Since(c.renewed)
+		isOverdue := !p.Master && silence > progressInterval // spares most calls of Unreached, which is costly
+		return !p.Voter || c.term == 0 || silence > downAfter || isOverdue && slices.Contains(t.cfg.Unreached(), p.ID)
 	})
 	slices.SortFunc(all, func(a, b Node) int { return cmp.Compare(t.claims[a.ID].term, t.claims[b.ID].term) })
 	if !all.has(&t.leader) {
