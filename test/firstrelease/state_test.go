@@ -294,11 +294,14 @@ func testDirectoryEntries(t *testing.T, r Release) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	transaction := "payload 2"
+	plain, transaction := "payload 1", "payload 2"
+	if r.Version >= gate.Allowances {
+		plain = "payload 8"
+	}
 	if r.Version >= gate.Bounds {
 		transaction = "payload 4"
 	}
-	kinds := []string{"kind 0", "kind 1", "kind 2", "kind 4", "payload 1", transaction, "payload 3",
+	kinds := []string{"kind 0", "kind 1", "kind 2", "kind 4", plain, transaction, "payload 3",
 		"add", "promote", "demote", "replace", "remove"}
 	if r.Version >= gate.Healing {
 		kinds = append(kinds, "kind 6", "healing")
