@@ -127,6 +127,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		MasterName:   cfg.SentinelMaster,
 		Started:      s.clock.started,
 		Publish:      s.broker.PublishEvent,
+		Switch:       s.broker.PublishSwitch,
 		Shards:       s.shards.View,
 		Broadcast:    engine.Broadcast,
 		Draining:     s.stop.isDraining,

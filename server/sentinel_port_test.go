@@ -152,3 +152,16 @@ func TestMasterFace(t *testing.T) {
 		{"HELLO 2", "master"}, {"CONFIG SET master-face no", "+OK"}, {"INFO REPLICATION", "role:slave"},
 	})
 }
+
+func TestSwitchDependsOnLibrary(t *testing.T) {
+	s := startServer(t, Config{})
+	for library, want := range map[string]string{"rueidis": "leader", "go-redis(,go1)": "steady", "": "steady"} {
+		c := s.dial(t)
+		c.send(request("CLIENT", "SETINFO", "LIB-NAME", library) + request("SUBSCRIBE", "+switch-master"))
+		c.want("+OK\r\n" + subscribed("subscribe", "+switch-master", 1))
+		s.broker.PublishSwitch("leader", true)
+		s.broker.PublishSwitch("steady", false)
+		c.send(request("PING"))
+		c.want(request("message", "+switch-master", want) + request("pong", ""))
+	}
+}

@@ -119,6 +119,7 @@ func (s *State) Resume(state *relay.Session) {
 		NoTouch:      state.NoTouch,
 		CapaRedirect: state.CapaRedirect,
 	}
+	s.Subs.Subscriber.FollowLeader(s.Profile.Labels.FollowsLeader())
 	for _, text := range state.Scripts {
 		s.Backends.AddScript(text)
 	}

@@ -12,6 +12,7 @@ import (
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/messaging/pubsub"
+	"redoubt/server/internal/monitoring/clientlist"
 	"redoubt/server/internal/syntax"
 )
 
@@ -19,6 +20,7 @@ import (
 type Client interface {
 	commands.Client
 	Kind() emulation.Kind
+	Profile() *clientlist.Profile
 	Subscriptions() *broker.Client
 
 	// AwaitReceiving waits until this node is guaranteed to receive all messages published from now on. Consecutive
@@ -113,6 +115,7 @@ func (f *Family) addSubscriptions(c Client, kind pubsub.Kind, word string, names
 	if refusal.IsError() {
 		return refusal
 	}
+	c.Subscriptions().Subscriber.FollowLeader(c.Profile().Labels.FollowsLeader())
 	c.Subscriptions().Change(true, kind, word, names, c.InExec(), func() {
 		if c.HasMissedMessages() {
 			c.Kill()

@@ -2,7 +2,6 @@ package roles
 
 import (
 	"slices"
-	"strings"
 
 	"redoubt/internal/redis/glob"
 	"redoubt/internal/redis/resp"
@@ -46,7 +45,7 @@ func (f *Family) forMaster(run commands.Handler[Client]) commands.Handler[Client
 // sentinelAddr gives go-redis the steady master, because it resends its writes in flight when the address changes.
 func (f *Family) sentinelAddr(c Client, args [][]byte) resp.Reply {
 	describe := f.Tracker.Settled
-	if strings.HasPrefix(c.Profile().Labels.LibName, "go-redis") {
+	if c.Profile().Labels.IsGoRedis() {
 		describe = f.Tracker.Steady
 	}
 	return describe(c.Context(), c.Conn().IsTLS()).SentinelAddr(args)

@@ -95,6 +95,19 @@ func (b *Broker) PublishEvent(event, text string) {
 	}
 }
 
+// PublishSwitch publishes +switch-master for a change of the leader, or else of the steady master: see package
+// topology.
+func (b *Broker) PublishSwitch(text string, ofLeader bool) {
+	b.events.PublishSwitch(text, ofLeader)
+	if !b.sentinelMode.Load() {
+		return
+	}
+	b.Local.PublishSwitch(text, ofLeader)
+	if !ofLeader { // a stand-in does not know its client's library
+		b.Feed.Event("+switch-master", text)
+	}
+}
+
 // Receivers returns how many subscribers on all nodes would receive a message.
 func (b *Broker) Receivers(m fsm.Message) int {
 	kind, channel := KindOf(m), string(m.Channel)

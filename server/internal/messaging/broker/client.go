@@ -40,6 +40,9 @@ func (s *Client) Init(b *Broker, conn *connection.Conn, out *output.Writer, kill
 	s.kill = kill
 	s.gone = gone
 	s.Subscriber.Init(s)
+	if conn.Sentinel {
+		s.Subscriber.TakeEvents()
+	}
 }
 
 // Active reports whether the client subscribes or monitors.

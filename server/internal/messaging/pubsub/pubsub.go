@@ -72,18 +72,32 @@ func (s *Subscriptions) Publish(channel, message string) (receivers int) {
 // PublishEvent delivers a Sentinel event. A subscriber with a general pattern gets it only after
 // Subscriber.TakeEvents.
 func (s *Subscriptions) PublishEvent(event, message string) {
+	s.publishEvent(event, message, func(*Subscriber) bool { return true })
+}
+
+// PublishSwitch delivers +switch-master, either to the subscribers that follow the leader or to the others.
+func (s *Subscriptions) PublishSwitch(message string, ofLeader bool) {
+	wants := func(sub *Subscriber) bool { return sub.followsLeader.Load() == ofLeader }
+	s.publishEvent("+switch-master", message, wants)
+}
+
+func (s *Subscriptions) publishEvent(event, message string, wants func(*Subscriber) bool) {
 	if s.Count(Channels)+s.Count(Patterns) == 0 {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	push(s.clients[Channels][event], "message", event, message)
+	for sub := range s.clients[Channels][event].all {
+		if wants(sub) {
+			push(only(sub), "message", event, message)
+		}
+	}
 	for pattern, subscribers := range s.clients[Patterns] {
 		if !glob.Match([]byte(pattern), []byte(event), false) {
 			continue
 		}
 		for sub := range subscribers.all {
-			if sub.takesEvents.Load() || IsSentinelEvent(Patterns, pattern) {
+			if wants(sub) && (sub.takesEvents.Load() || IsSentinelEvent(Patterns, pattern)) {
 				push(only(sub), "pmessage", pattern, event, message)
 			}
 		}
@@ -244,13 +258,17 @@ type Subscriber struct {
 	counts    [kinds]atomic.Int32
 	published atomic.Int32 // subscriptions to what clients publish, see IsSentinelEvent
 
-	takesEvents  atomic.Bool // see TakeEvents
-	followsSlots atomic.Bool // see FollowSlots
-	proxied      atomic.Bool // see BeProxied
+	takesEvents   atomic.Bool // see TakeEvents
+	followsLeader atomic.Bool // see FollowLeader
+	followsSlots  atomic.Bool // see FollowSlots
+	proxied       atomic.Bool // see BeProxied
 }
 
 // Init sets the client that gets the messages.
 func (sub *Subscriber) Init(client Client) { sub.client = client }
+
+// FollowLeader chooses which calls of Subscriptions.PublishSwitch reach the subscriber.
+func (sub *Subscriber) FollowLeader(on bool) { sub.followsLeader.Store(on) }
 
 // TakeEvents lets general patterns such as * also match Sentinel events.
 func (sub *Subscriber) TakeEvents() { sub.takesEvents.Store(true) }

@@ -2,6 +2,7 @@ package clientlist
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,6 +41,15 @@ type Labels struct {
 	NoEvict, NoTouch          bool
 	CapaRedirect              bool
 	Replica                   bool
+}
+
+// IsGoRedis reports whether the client is go-redis, which resends its writes in flight when its master changes.
+func (l Labels) IsGoRedis() bool { return strings.HasPrefix(l.LibName, "go-redis") }
+
+// FollowsLeader reports whether the client is known to be another library. Several of those only leave a node on
+// +switch-master, and need that before its port closes. Older versions of StackExchange.Redis only set a name.
+func (l Labels) FollowsLeader() bool {
+	return l.LibName != "" && !l.IsGoRedis() || strings.Contains(l.Name, "SE.Redis")
 }
 
 // Init prepares the profile of a new connection.

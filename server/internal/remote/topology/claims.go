@@ -25,6 +25,8 @@ import (
 //   - The event, and the address that go-redis is given, name the steady master: the node with the oldest claim, or
 //     else the leader. That depends on the current claims alone, so all nodes agree, even after a restart.
 //   - Other clients are given the leader's address, because many of them check the node's ROLE.
+//   - Subscribers that name another library get the event at each change of the leader instead. Some of them would
+//     not leave a draining node without it.
 //
 // # Steps
 //

@@ -50,10 +50,11 @@ func (c *trio) start(id uint64) {
 				}
 			}
 		},
-		Publish: func(event, text string) {
+		Publish: func(string, string) {},
+		Switch: func(text string, ofLeader bool) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if id == 3 && event == "+switch-master" {
+			if id == 3 && !ofLeader {
 				c.switches = append(c.switches, text)
 			}
 		},

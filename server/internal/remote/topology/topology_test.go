@@ -2,6 +2,7 @@ package topology
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"slices"
 	"testing"
@@ -30,6 +31,7 @@ func TestEventsOfAFailover(t *testing.T) {
 			{ID: 3, ClientAddr: "learner:3", Active: true}}}
 		var events []string
 		tracker := New(Config{Advertise: "a:1", MasterName: "m", Started: time.Now(),
+			Switch:  func(text string, ofLeader bool) { events = append(events, fmt.Sprint(ofLeader, " ", text)) },
 			Publish: func(event, text string) { events = append(events, event+" "+text) }}, e)
 		step := func(master string, want ...string) {
 			t.Helper()
@@ -45,7 +47,7 @@ func TestEventsOfAFailover(t *testing.T) {
 		e.view.Leader = 0
 		step("b:2", "+sdown master m b 2", "+odown master m b 2")
 		e.view.Leader, e.members[1].Active = 1, false
-		step("a:1", "+switch-master m b 2 a 1", "+slave slave b:2 b 2 @ m a 1")
+		step("a:1", "true m b 2 a 1", "+slave slave b:2 b 2 @ m a 1", "false m b 2 a 1")
 		time.Sleep(2 * downAfter)
 		step("a:1", "+sdown slave b:2 b 2 @ m a 1")
 	})

@@ -36,6 +36,9 @@ type Config struct {
 	Publish                 func(event, text string) // publishes an event of Redis Sentinel; it must not block
 	Shards                  func() *shard.View       // see link.Cluster.View; may be nil
 
+	// Switch publishes +switch-master to the libraries that follow the leader, or else to all other subscribers.
+	Switch func(text string, ofLeader bool)
+
 	// The rest is for claims.
 	Broadcast    func(message []byte)
 	Draining     func() bool     // reports whether the server has stopped accepting connections
@@ -143,14 +146,17 @@ func (t *Tracker) checkLeader() {
 	}
 	t.leader = *nodes.Master()
 	t.masters = t.claimants(nodes)
-	if !t.lostAt.IsZero() && t.masters.has(&before) {
+	if before.ID != 0 && before.Addr() != t.leader.Addr() {
+		t.publishSwitch(&before, &t.leader, true)
+		t.publishReplica("+slave", &before)
+	} else if !t.lostAt.IsZero() {
 		t.publishMaster("-odown", &before)
 		t.publishMaster("-sdown", &before)
 	}
 	t.lostAt = time.Time{}
 	for i := range masters {
 		if !t.masters.has(&masters[i]) {
-			t.publishSwitch(&masters[i], &t.masters[0])
+			t.publishSwitch(&masters[i], &t.masters[0], false)
 		}
 	}
 }
@@ -326,10 +332,8 @@ func (t *Tracker) Report(members []nodeinfo.Member) (all []Node, age time.Durati
 // The following methods publish the events of Redis Sentinel. t.mu is held, so that the events are published in
 // the order in which they happen.
 
-func (t *Tracker) publishSwitch(from, to *Node) {
-	t.cfg.Publish("+switch-master", fmt.Sprintf("%s %s %d %s %d", t.cfg.MasterName, from.Host, from.Port,
-		to.Host, to.Port))
-	t.publishReplica("+slave", from)
+func (t *Tracker) publishSwitch(from, to *Node, ofLeader bool) {
+	t.cfg.Switch(fmt.Sprintf("%s %s %d %s %d", t.cfg.MasterName, from.Host, from.Port, to.Host, to.Port), ofLeader)
 }
 
 func (t *Tracker) publishMaster(event string, p *Node) {
