@@ -243,9 +243,8 @@ func TestClientThatSendsBeforeItReads(t *testing.T) {
 	eventually(t, "all memory is given back", func() bool { return c.Out.limits.Budget.Taken(Requests, Replies) == 0 })
 }
 
-// TestBacklogEndsWithItsClient: a client that has lost its connection may send the same requests on another one, so
-// those of the backlog are not delivered any more.
-func TestBacklogEndsWithItsClient(t *testing.T) {
+// TestBacklogOutlivesItsClient: the requests of a client that has closed are delivered although their replies fail.
+func TestBacklogOutlivesItsClient(t *testing.T) {
 	c, client := pair(t)
 	c.Out.limits.BulkMax.Store(testBulkMax)
 	c.Out.fillSockets(t)
@@ -258,8 +257,8 @@ func TestBacklogEndsWithItsClient(t *testing.T) {
 	if c.Out.AwaitSent(0) || !c.In.source.hasBacklog() {
 		t.Fatal("the client is still there, or there is no backlog")
 	}
-	if n, err := c.Read(make([]byte, parserBuffer)); err == nil {
-		t.Errorf("%d bytes of requests were handed on", n)
+	if _, err := c.Read(make([]byte, parserBuffer)); err != nil {
+		t.Errorf("the requests were dropped: %v", err)
 	}
 	c.Free()
 	if taken := c.Out.limits.Budget.Taken(Requests, Replies); taken != 0 {
@@ -288,6 +287,21 @@ func TestClientThatHasSentEverything(t *testing.T) {
 	}
 	_ = client.Close()
 	c.Out.Fail(net.ErrClosed)
+}
+
+// TestBacklogEndsWithEviction: a client that the server has disconnected may send the same requests again.
+func TestBacklogEndsWithEviction(t *testing.T) {
+	c, client := pair(t)
+	c.Out.limits.BulkMax.Store(testBulkMax)
+	if _, err := io.WriteString(client, request("INCR", "k")); err != nil {
+		t.Fatal(err)
+	}
+	source := &c.In.source
+	eventually(t, "there is a backlog", func() bool { return source.receiveAhead(nil) && source.hasBacklog() })
+	c.Out.Disconnect(ErrStuck)
+	if n, err := c.Read(make([]byte, parserBuffer)); err == nil {
+		t.Errorf("%d bytes of requests were handed on", n)
+	}
 }
 
 // TestStalledClient: commands do not wait forever for a client that takes nothing, and it still gets its replies.
