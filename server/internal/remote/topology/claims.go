@@ -133,7 +133,11 @@ func (t *Tracker) steadyMaster(nodes Nodes) (id uint64, final bool) {
 		return 0, nodes.Master() == nil
 	}
 	id = t.masters[0].ID
+	return id, !t.mastersUnsure && !t.claims[id].draining
+}
+
+// mayLackClaims reports whether this node has just started, and has yet to hear from another. t.mu is held.
+func (t *Tracker) mayLackClaims(nodes Nodes) bool {
 	isUnheard := func(p Node) bool { return !p.Self && t.claims[p.ID].renewed.IsZero() }
-	mayLackClaims := time.Since(t.firstLeaderAt) < downAfter && slices.ContainsFunc(nodes, isUnheard)
-	return id, !mayLackClaims && !t.claims[id].draining
+	return time.Since(t.firstLeaderAt) < downAfter && slices.ContainsFunc(nodes, isUnheard)
 }

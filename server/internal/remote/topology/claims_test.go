@@ -98,7 +98,7 @@ func TestSteadyMaster(t *testing.T) {
 		"crash": func(c *trio) {
 			c.muted[1].Store(true)
 			c.crashed.Store(1)
-			time.Sleep(moment)
+			time.Sleep(progressInterval + moment)
 			c.want(2, switched)
 		},
 		"freeze": func(c *trio) {

@@ -109,6 +109,7 @@ type Tracker struct {
 
 	claims        map[uint64]claim // by node
 	masters       Nodes            // the last result of claimants
+	mastersUnsure bool             // and of mayLackClaims
 	firstLeaderAt time.Time
 
 	inquiry    *inquiry        // the inquiry in progress, or nil
@@ -146,6 +147,7 @@ func (t *Tracker) checkLeader() {
 	}
 	t.leader = *nodes.Master()
 	t.masters = t.claimants(nodes)
+	t.mastersUnsure = t.mayLackClaims(nodes)
 	if before.ID != 0 && before.Addr() != t.leader.Addr() {
 		t.publishSwitch(&before, &t.leader, true)
 		t.publishReplica("+slave", &before)
