@@ -67,7 +67,7 @@ func TestAwaitedProposalsOutlastTheirNeighbours(t *testing.T) {
 		c.agree()
 		c.net.isolate(away, true)
 		var awaited, others []<-chan error
-		for i := range 20 {
+		for i := range 100 {
 			awaited = append(awaited, proposeAwaited(c.nodes[away], fmt.Sprint("pop ", i), always))
 			others = append(others, proposeAwaited(c.nodes[away], "left", func() bool { return false }))
 		}
