@@ -39,15 +39,20 @@ func TestMessageOfTransaction(t *testing.T) {
 }
 
 // TestMessagesOfOneConnection alternates between broadcasts and all the ways in which a message gets into the log.
+// It needs processes, because on a fake clock the followers do not lag.
 func TestMessagesOfOneConnection(t *testing.T) {
 	inShapes(t, func(t *testing.T, d *deployment) {
-		const body = "redis.call('SET', KEYS[1], ARGV[1]) redis.call('SPUBLISH', KEYS[1], ARGV[1])"
+		kind := "s" // a shard channel is on the shard of its key, and a plain one on the shard of home keys
+		if d.shape == shapeHome {
+			kind = ""
+		}
+		body := "redis.call('SET', KEYS[1], ARGV[1]) redis.call('" + kind + "publish', KEYS[1], ARGV[1])"
 		key := d.key("k")
 		d.dial(t, 0).must("FUNCTION", "LOAD",
 			"#!lua name=order\nredis.register_function('announce', function(KEYS, ARGV) "+body+" end)")
 		subscribers := []*client{d.dial(t, 0), d.dial(t, 1), d.dial(t, 2)}
 		for _, s := range subscribers {
-			s.must("SSUBSCRIBE", key)
+			s.must(kind+"subscribe", key)
 		}
 		for at := range 2 {
 			publisher := d.dial(t, at)
@@ -56,7 +61,7 @@ func TestMessagesOfOneConnection(t *testing.T) {
 				sent = append(sent, fmt.Sprint(len(sent)))
 				return sent[len(sent)-1]
 			}
-			broadcast := func() []string { return []string{"SPUBLISH", key, next()} }
+			broadcast := func() []string { return []string{kind + "publish", key, next()} }
 			script := func() []string { return []string{"EVAL", body, "1", key, next()} }
 			for range 20 {
 				publisher.must(script()...)
@@ -70,9 +75,10 @@ func TestMessagesOfOneConnection(t *testing.T) {
 			}
 			for _, s := range subscribers {
 				for _, text := range sent {
-					s.wantNext([]any{"smessage", key, text})
+					s.wantNext([]any{kind + "message", key, text})
 				}
 			}
 		}
-	}, except("messages of different shards have no order", shapeMoving))
+	}, onProcesses, selected(shapeSpread, shapeRouted, shapeHome),
+		except("messages of different shards have no order", shapeMoving))
 }
