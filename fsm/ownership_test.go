@@ -71,7 +71,8 @@ func TestOwnershipIsPartOfTheState(t *testing.T) {
 		Flushed: 7,
 		Note:    []byte("a;b"),
 	}
-	off, changed := s.write(func(*Txn) {}), s.OwnershipChanged()
+	off := s.write((*Txn).noteAllRemoved) // as each change of the ownership does, for watched keys
+	changed := s.OwnershipChanged()
 	undone := s.write(func(tx *Txn) {
 		tx.SetOwnership(o)
 		tx.SetHidden(Size{Rows: 1})
