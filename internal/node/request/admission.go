@@ -29,6 +29,7 @@ type admission struct {
 	closing  context.Context
 
 	allowanceMax int64
+	nameMax      int64 // see longestWritableName
 	budgets      [limitCount]maxmemory.Budget
 }
 

@@ -1,6 +1,9 @@
 package request
 
 import (
+	"cmp"
+	"fmt"
+	"math"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -8,18 +11,29 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/system/memory"
 )
 
 // The state machine rolls back a unit that exceeds the size limit, but only after every node has logged it and built
 // changes of that size. A unit whose arguments alone exceed the limit is therefore rejected before it is logged.
 
-// mayBeOversized is a quick test that is false if no unit among calls can exceed the size limit with its arguments.
-func mayBeOversized(calls []fsm.Call) bool {
+// nameMemory is the memory that each byte of a key's name may take until Pebble has flushed and compacted a write of
+// it. Only keys from before gate.ShortKeys are long enough for that to matter.
+const nameMemory = 40
+
+// longestWritableName returns the longest name that this node has the memory to write or delete. A longer one would end
+// it, and again whenever it replayed the entry.
+func longestWritableName() int64 {
+	return max(cmp.Or(memory.Usable(), math.MaxInt64)/nameMemory, fsm.KeyBytesMax)
+}
+
+// mayBeOversized is a quick test that is false if no unit among calls can exceed a limit with its arguments.
+func (a *admission) mayBeOversized(calls []fsm.Call) bool {
 	var bytes int64
 	for i := range calls {
 		bytes += sortedCopies*argBytes(&calls[i]) + int64(len(calls[i].Args))*fsm.RowOverhead
 	}
-	return bytes > fsm.SizeLimit(0)
+	return bytes > min(fsm.SizeLimit(0), a.nameMax)
 }
 
 // sortedCopies is how often a sorted set stores a member: by name and by score.
@@ -59,21 +73,46 @@ func (a *admission) storedBytes(unit []fsm.Call) (bytes int64) {
 	return bytes + int64(len(slices.Compact(keys)))*fsm.RowOverhead
 }
 
-// refuseOversized adds the refusals of the units that exceed the size limit to refusals, which may be nil.
+// longestName returns the length of the longest key in the writes of a unit.
+func (a *admission) longestName(unit []fsm.Call) (longest int64) {
+	for i := range unit {
+		if unit[i].Read {
+			continue
+		}
+		spec, args := a.table.Find(unit[i].Args).Unwrap(unit[i].Args)
+		for _, key := range spec.CallKeys(args) {
+			longest = max(longest, int64(len(args[key.Index])))
+		}
+	}
+	return longest
+}
+
+// sizeError returns the error for a unit that is too large, or else the zero reply.
+func (a *admission) sizeError(unit []fsm.Call) resp.Reply {
+	if name := a.longestName(unit); name > a.nameMax {
+		return resp.NewError(fmt.Sprintf("ERR the name of a new key may have at most %d bytes. To change or delete a "+
+			"stored one of %d bytes, give each node %d MB of memory", fsm.KeyBytesMax, name, name*nameMemory>>20+1))
+	}
+	if limit := fsm.SizeLimit(a.settings().UnitMB); a.storedBytes(unit) > limit {
+		return fsm.ErrUnitBytes(limit)
+	}
+	return resp.Reply{}
+}
+
+// refuseOversized adds the refusals of the units that are too large to refusals, which may be nil.
 func (a *admission) refuseOversized(req *fsm.Request, calls []fsm.Call, refusals []resp.Reply) []resp.Reply {
-	if !mayBeOversized(calls) {
+	if !a.mayBeOversized(calls) {
 		return refusals
 	}
-	limit := fsm.SizeLimit(a.settings().UnitMB)
 	for first := 0; first < len(calls); {
 		unit := calls[first:]
 		if !req.Atomic {
 			unit = command.FirstUnit(unit)
 		}
-		if a.storedBytes(unit) > limit {
+		if refusal := a.sizeError(unit); refusal.IsError() {
 			refusals = append(refusals, make([]resp.Reply, len(calls)-len(refusals))...)
 			if !refusals[first].IsError() {
-				refusals[first] = fsm.ErrUnitBytes(limit)
+				refusals[first] = refusal
 			}
 		}
 		first += len(unit)

@@ -57,6 +57,21 @@ func TestOversizedWritesAreNotLogged(t *testing.T) {
 	n.expect("6 7 ", "INCRBY before 0", "INCRBY after 0")
 }
 
+func TestNamesBeyondTheMemoryAreNotLogged(t *testing.T) {
+	n := newFakeNode(t, 0)
+	n.admission.nameMax = 2 << 20
+	for size, want := range map[int]string{2 << 20: "", 3 << 20: "give each node 121 MB of memory"} {
+		req := clientRequest(n, "INCR key")
+		req.Calls[0].Args[1] = make([]byte, size)
+		before := n.logged["INCR"]
+		n.must(req)
+		isLogged := n.logged["INCR"] > before
+		if isLogged != (want == "") || !strings.Contains(req.Replies[0].Text, want) {
+			t.Errorf("a name of %d bytes gets %q; logged: %v", size, req.Replies[0].Text, isLogged)
+		}
+	}
+}
+
 func TestStoredBytes(t *testing.T) {
 	n := newFakeNode(t, 0)
 	for line, want := range map[string]int64{
