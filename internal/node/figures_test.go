@@ -3,6 +3,7 @@ package node
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
@@ -25,6 +26,10 @@ func TestFiguresOutliveTheState(t *testing.T) {
 		if err := n.requests.Do(&req); err != nil || req.Replies[0].IsError() {
 			t.Fatalf("%v: %v %v", words, err, req.Replies)
 		}
+	}
+	const writes = 2 // the record of the node's settings, and SET
+	for n.state.Settings().Internal.Startup.Sum() == 0 {
+		time.Sleep(time.Millisecond)
 	}
 	do(false, "SET", "k", "v")
 	do(true, "GET", "k")
@@ -58,15 +63,15 @@ func TestFiguresOutliveTheState(t *testing.T) {
 			t.Errorf("%s were %d, and are %d", name, pair[0], pair[1])
 		}
 	}
-	if committed := after.Raft.Committed.Load(); committed != 1 {
-		t.Errorf("%d committed proposals, want 1", committed)
+	if committed := after.Raft.Committed.Load(); committed != writes {
+		t.Errorf("%d committed proposals, want %d", committed, writes)
 	}
 	if syncs := after.Took[nodeinfo.EventLogSync]; syncs.Count == 0 || after.Raft.SnapshotsMade.Load() != 1 ||
 		after.Leaderless != 0 {
 		t.Errorf("%d syncs, %d snapshots, leaderless for %v",
 			syncs.Count, after.Raft.SnapshotsMade.Load(), after.Leaderless)
 	}
-	if batches := after.Raft.Batches.Read(); batches.Sum != 1 {
-		t.Errorf("%d writes were applied, want 1", batches.Sum)
+	if batches := after.Raft.Batches.Read(); batches.Sum != writes {
+		t.Errorf("%d writes were applied, want %d", batches.Sum, writes)
 	}
 }
