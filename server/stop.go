@@ -100,8 +100,7 @@ func (s *Server) awaitWorkers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
 	speaksCluster := func(c *session) bool { return c.Backends.SpeaksCluster() }
-	follows := s.state.isOpen() && !s.isLeading()
-	if follows && slices.ContainsFunc(s.clients.listed(), speaksCluster) {
+	if slices.ContainsFunc(s.clients.listed(), speaksCluster) && s.state.isOpen() && !s.isLeading() {
 		await.Sleep(ctx, redirectGrace)
 	}
 	mayReturn := func(c *session) bool { return c.Relayed.IsReturnable() }
