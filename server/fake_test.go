@@ -321,6 +321,9 @@ func (e *fakeEngine) View() nodeinfo.View {
 		LeaderAddr: e.status.LeaderClientAddr, LeaderTLSAddr: e.status.LeaderClientAddr, Live: true}
 }
 
+// dropPeers leaves the node alone, for commands that need an answer from all members.
+func dropPeers(st *nodeinfo.Status) { st.Members = st.Members[:1] }
+
 func (e *fakeEngine) Members() []nodeinfo.Member {
 	e.mu.RLock()
 	defer e.mu.RUnlock()

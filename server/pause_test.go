@@ -15,6 +15,7 @@ import (
 // Once CLIENT PAUSE has answered, no write is executed any more, not even one that had begun before.
 func TestPauseAwaitsWrites(t *testing.T) {
 	s := startServer(t, Config{})
+	s.engine.set(dropPeers)
 	writer, operator := s.dial(t), s.dial(t)
 	s.engine.hold, s.engine.entered = make(chan struct{}), make(chan struct{}, 1)
 	writer.send(request("SET", "a", "1"))
@@ -35,6 +36,7 @@ func TestPauseAwaitsWrites(t *testing.T) {
 
 func TestPauseAwaitsWritesDuringStop(t *testing.T) {
 	s := startServer(t, Config{})
+	s.engine.set(dropPeers)
 	operator := s.dial(t)
 	finishWrite, _ := s.pause.Enter(t.Context(), true)
 	operator.send(request("CLIENT", "PAUSE", "100000", "WRITE"))

@@ -131,6 +131,7 @@ func TestAsRedis(t *testing.T) {
 		t.Fatalf("%s has %d conversations, not %d: run with -record", goldenFile, len(golden), len(conversations))
 	}
 	s := startServer(t, Config{})
+	s.engine.set(dropPeers)
 	for i, c := range golden {
 		if c.sent != conversations[i] {
 			t.Fatalf("%s, conversation %d: %.80q is not %.80q: run with -record",
