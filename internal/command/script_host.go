@@ -146,6 +146,7 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 	} else {
 		o.Large, o.Limits.Memory = c.largeFunc, min(max(c.tx.UnitBytes()/largeShare, largeBytesMin), largeBytesMax)
 	}
+	o.Limits.CountsReply = !c.tx.InLog() || c.tx.Version() >= gate.ScriptReplies
 	c.table.scripts.Begin(&c.run, c.tx.InLog())
 	defer c.run.End()
 	c.tx.TraceScript()

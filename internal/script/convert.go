@@ -163,9 +163,11 @@ const replyCost = 8
 
 func (r *run) replyAt(v value, depth int) resp.Reply {
 	r.charge(replyCost)
+	r.boundReply(placeBytes)
 	switch x := v.o.(type) {
 	case *str:
 		r.chargeBytes(len(x.s))
+		r.boundReply(len(x.s))
 		return resp.NewBulkString(x.s)
 	case isBool:
 		switch {
@@ -180,7 +182,10 @@ func (r *run) replyAt(v value, depth int) resp.Reply {
 		if depth > maxReplyDepth {
 			return resp.NewError("ERR reached lua stack limit")
 		}
-		return r.tableReply(x, depth+1)
+		r.boundReply(tableBytes)
+		reply := r.tableReply(x, depth+1)
+		r.boundReply(len(reply.Text)) // of a status, an error or the like
+		return reply
 	}
 	return resp.Nil
 }
@@ -249,6 +254,7 @@ func (r *run) textsOf(t *table) []string {
 		}
 		n++
 	}
+	r.boundReply(n * placeBytes)
 	texts := make([]string, n)
 	for i := range texts {
 		texts[i] = t.getInt(i + 1).str().s

@@ -26,6 +26,7 @@ type memory struct {
 	maximum int64 // the script's limit in bytes; 0: no limit
 	kept    int64 // reachable bytes at the last count
 	since   int64 // instructions spent as of the last count
+	reply   int64 // bytes of the reply so far
 	round   uint16
 }
 
@@ -69,6 +70,16 @@ func (r *run) boundArguments(bytes int) {
 		r.exceedMemory()
 	}
 	r.checkStop(int64(bytes))
+}
+
+// boundReply ends the run if its reply alone takes more than the script may keep. The reply holds a copy for each
+// reference to a string or a table, so a small value can stand for gigabytes.
+func (r *run) boundReply(more int) {
+	m := &r.memory
+	m.reply += int64(more)
+	if r.limits.CountsReply && m.maximum > 0 && m.reply > m.maximum {
+		r.exceedMemory()
+	}
 }
 
 // build returns an empty table that a Go function fills.

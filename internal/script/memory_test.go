@@ -62,3 +62,26 @@ func TestMemoryLimit(t *testing.T) {
 		}
 	}
 }
+
+// TestReplyLimit returns values that are small in the script, but whose references are each copied into the reply.
+func TestReplyLimit(t *testing.T) {
+	const long = "local s = ('x'):rep(1e5) "
+	for source, ends := range map[string]bool{
+		long + "local t = {} for i = 1, 1e3 do t[i] = s end return t":                           true,
+		long + "local t, ok = {}, {ok = s} for i = 1, 1e3 do t[i] = ok end return t":            true,
+		long + "local t = {} for i = 1, 1e3 do t[i] = s end return {map = t}":                   true,
+		"local t = {1} for i = 1, 18 do t = {t, t} end return t":                                true,
+		"local t = {} for i = 1, 1e4 do t[i] = 'x' end for i = 1, 6 do t = {t, t} end return t": true,
+		long + "local t = {} for i = 1, 30 do t[i] = s end return t":                            false,
+		"local t = {} for i = 1, 1e4 do t[i] = {i, 'job'} end return t":                         false,
+	} {
+		p, err := Compile([]byte(source))
+		if err != nil {
+			t.Fatal(err)
+		}
+		reply := p.Run(lister{}, nil, nil, Options{Limits: Limits{Memory: 4 << 20, CountsReply: true}})
+		if ended := reply.Cause == resp.CauseScriptMemory; ended != ends {
+			t.Errorf("%s: ended is %v: %.80s", source, ended, reply.Text)
+		}
+	}
+}

@@ -82,6 +82,8 @@ type Limits struct {
 	StringBytes int64
 	// Memory limits the script's live data, in bytes. 0 means no limit.
 	Memory int64
+	// CountsReply applies Memory to the reply too.
+	CountsReply bool
 }
 
 // The defaults of Limits.

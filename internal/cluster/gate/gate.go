@@ -310,6 +310,9 @@ const (
 	// that is too long instead of ignoring it.
 	NamedLimits = Next
 
+	// ScriptReplies ends a script whose reply exceeds its limit of memory, before all of it has been built.
+	ScriptReplies = Next
+
 	// UnicodePatterns gives regular expressions in a JSONPath the classes and word boundaries of Unicode, and rejects
 	// those whose syntax means something else to Redis.
 	UnicodePatterns = Next
