@@ -14,6 +14,9 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
+var errPauseIsFull = resp.NewFailure(resp.Busy.Cause, "BUSY Closed connections that wait for the end of CLIENT PAUSE "+
+	"hold a tenth of maxclients or maxmemory-clients; nothing was executed")
+
 // isPaused reports whether CLIENT PAUSE applies to a command. passesPause may still exempt a particular call.
 func (s *session) isPaused(e *commands.Entry) bool {
 	writes := e.Replicates || e.Spec.Name == "EXEC" &&
@@ -56,7 +59,7 @@ func (s *session) mayReplicate(q execute.Queued) bool {
 func (s *session) awaitUnpaused(e *commands.Entry, args [][]byte) bool {
 	expendable := s.isExpendable(e, args)
 	if !expendable && s.HasTooManyDeparted() { // clients that time out and retry would take all connections
-		s.refuse(args, resp.Busy)
+		s.refuse(args, errPauseIsFull)
 		s.Leaving = !e.Replicates // later writes must not run without their SELECT or MULTI
 		return false
 	}

@@ -46,11 +46,18 @@ func (p Peers) Confirm(c Client, args [][]byte) bool {
 	if c.Relayed().IsCall() {
 		return true
 	}
-	missing := len(p.Members()) - 1
+	var nodes []uint64
+	for _, m := range p.Members() {
+		if !m.Self {
+			nodes = append(nodes, m.ID)
+		}
+	}
+	missing := len(nodes)
 	if v := p.Shards.View(); v != nil && SeesAllShards(c) {
 		missing += len(v.Reports) - 1
 	}
-	for _, answer := range append(p.Ask(c, args), p.AskShards(c, p.OtherShards(c), args)...) {
+	answers := relay.CallAll(c.Context(), p.Engine, nodes, describe(c), args)
+	for _, answer := range append(answers, p.AskShards(c, p.OtherShards(c), args)...) {
 		if answer.Kind == resp.OK.Kind {
 			missing--
 		}

@@ -46,7 +46,7 @@ var (
 	errAmbiguous = resp.NewError("ERR Clients of several shards have this ID; use CLIENT KILL ADDR")
 
 	errUnconfirmed = resp.NewFailure(resp.CauseUncertain,
-		"UNCERTAIN A node is down or has not answered in time; all others have executed this command")
+		"UNCERTAIN Some node has not confirmed this command: it is down, slow, or runs an earlier release")
 )
 
 // unblock implements CLIENT UNBLOCK, which ends the wait of another client for keys or for replicas.
