@@ -32,8 +32,8 @@ import (
 const (
 	// trapMillis is how long traps wait for the next attempt of their transaction.
 	trapMillis = 10_000
-	// trapsMax bounds the traps, because each change rewrites them all. A transaction whose traps do not fit has to find
-	// a moment without doubt, or fails like one whose keys have changed.
+	// trapsMax bounds the traps, because each change rewrites them all. A transaction whose traps do not fit has to
+	// find a moment without doubt, or fails like one whose keys have changed.
 	trapsMax = 1 << 14
 )
 
