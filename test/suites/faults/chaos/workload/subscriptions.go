@@ -252,7 +252,7 @@ func (s *subscription) check(messages []message, c *conditions) error {
 		}
 		received[id] = push
 		for _, m := range messages[:i] {
-			if received[m.id] == nil && s.isOwed(m) && mustKeepOrder(m, messages[i]) {
+			if received[m.id] == nil && s.isOwed(m) && mustKeepOrder(m, messages[i], push, c) {
 				return violation(id+" arrived without "+m.id+" before it", s.confirmed, m.call, messages[i].call, push)
 			}
 		}
@@ -271,7 +271,10 @@ func (s *subscription) check(messages []message, c *conditions) error {
 	return nil
 }
 
-// mustKeepOrder applies the rules of docs/internals/design/pubsub.md to two messages.
-func mustKeepOrder(a, b message) bool {
-	return a.sharesConn(b.call) && a.route != bySlot && b.route != bySlot
+// mustKeepOrder applies the rules of docs/internals/design/pubsub.md to two messages, of which a was sent first and b
+// has arrived.
+func mustKeepOrder(a, b message, arrival *call, c *conditions) bool {
+	// At a learner, a logged message can overtake a broadcast that a slow link holds up.
+	mayOvertake := a.route == direct && b.route == logged && c.anySilent(a.begin.at, arrival.end.at)
+	return a.sharesConn(b.call) && a.route != bySlot && b.route != bySlot && !mayOvertake
 }
