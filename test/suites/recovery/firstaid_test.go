@@ -112,6 +112,15 @@ var symptoms = map[string]func(t *testing.T) string{
 		return harness.ExitOutput(harness.NewNode(t, 1, "--config",
 			harness.WriteFile(t, t.TempDir(), "redoubt.conf", "cache-byte 64mb\n")))
 	},
+	"anyone who reaches the Raft port": func(t *testing.T) string {
+		raft := ports.Cluster.Free(t)
+		_, port, _ := strings.Cut(raft, ":")
+		return harness.ExitOutput(harness.NewNode(t, 1,
+			"--raft-listen", "0.0.0.0:"+port, "--cluster", "1="+raft+",2="+ports.Cluster.Free(t)))
+	},
+	"expected a path without": func(t *testing.T) string {
+		return harness.ExitOutput(harness.NewNode(t, 1, "--data-dir", "~/data"))
+	},
 	"belongs to node": func(t *testing.T) string {
 		p := stoppedNode(t)
 		p.Args = append(p.Args, "--id", "2", "--cluster", "1=127.0.0.1:1,2=127.0.0.1:2")

@@ -13,14 +13,12 @@ import (
 	"redoubt/test/internal/harness"
 )
 
-// The directories hold a file of the operator, so they keep their modes, like a volume that belongs to root.
+// The node's directory holds a file of the operator, so it keeps its mode, like a volume that belongs to root.
 func TestFilesAreOwnerOnly(t *testing.T) {
 	t.Parallel()
 	p, restored := harness.NewNode(t, 1), harness.NewNode(t, 1)
-	for _, dir := range []string{p.Dir, restored.Dir} {
-		if err := os.MkdirAll(filepath.Join(dir, "notes"), 0o700); err != nil {
-			t.Fatal(err)
-		}
+	if err := os.MkdirAll(filepath.Join(p.Dir, "notes"), 0o700); err != nil {
+		t.Fatal(err)
 	}
 	p.Start()
 	p.MustDo("SET", "key", "value")
