@@ -78,7 +78,7 @@ func TestPausedClientsThatLeave(t *testing.T) {
 	writer.Close()
 	eventually(t, "the writer is counted", s.clients.all()[0].HasTooManyDeparted)
 	operator.send(request("SET", "a", "2"))
-	operator.want("-" + resp.Busy.Text + "\r\n")
+	operator.want("-" + errPauseIsFull.Text + "\r\n")
 	operator.call("CLIENT", "UNPAUSE")
 	eventually(t, "the write is executed", func() bool { return operator.call("GET", "a") == "$1\r\n1\r\n" })
 }

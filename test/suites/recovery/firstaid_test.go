@@ -116,7 +116,7 @@ var symptoms = map[string]func(t *testing.T) string{
 		raft := ports.Cluster.Free(t)
 		_, port, _ := strings.Cut(raft, ":")
 		return harness.ExitOutput(harness.NewNode(t, 1,
-			"--raft-listen", "0.0.0.0:"+port, "--cluster", "1="+raft+",2="+ports.Cluster.Free(t)))
+			"--id", "1", "--raft-listen", "0.0.0.0:"+port, "--cluster", "1="+raft+",2="+ports.Cluster.Free(t)))
 	},
 	"expected a path without": func(t *testing.T) string {
 		return harness.ExitOutput(harness.NewNode(t, 1, "--data-dir", "~/data"))
