@@ -330,7 +330,7 @@ func (u *Users) warnOfDifferences() {
 		log.Warn("this node demands a login, but the cluster that it has joined has no password; " +
 			"CONFIG SET requirepass protects all nodes")
 	case c.password == nil || user.NeedsNoAuth() || cluster.Version == 0:
-	case c.fileLocks() && !c.lock.Accepts(*c.password):
+	case c.fileLocks() && c.lock.On() && !c.lock.Accepts(*c.password):
 		log.Warn("requirepass has no effect: the ACL file gives the default user another password; edit it there")
 	case slices.Contains(edited, startup.Password) || isEdited(acl.DefaultName):
 	case !user.On():
