@@ -44,6 +44,7 @@ const (
 type logRetention struct {
 	shared
 	state                *raftState
+	links                *linkStates
 	logBytes, burstBytes int64 // see Config.SnapshotLogBytes
 	ownSpace             func() Space
 	disk                 diskBudget
@@ -61,6 +62,7 @@ func (r *logRetention) wire(g *Group) {
 	*r = logRetention{
 		shared:     g.shared(),
 		state:      &g.loop.state,
+		links:      &g.links.states,
 		logBytes:   g.cfg.SnapshotLogBytes,
 		burstBytes: g.cfg.SnapshotBurstBytes,
 		ownSpace:   g.cfg.Space,
@@ -94,10 +96,11 @@ func (r *logRetention) handleAwaiting(from, awaiting uint64) {
 	}
 }
 
-// isAwaiting reports whether a member had an awaited proposal when it was last heard from.
+// isAwaiting reports whether a member had an awaited proposal when it was last heard from. If its port is closed, its
+// process has ended, and with it the connections of its clients.
 func (r *logRetention) isAwaiting(id uint64) bool {
 	at, reported := r.awaiting[id]
-	return reported && r.state.heard[id] <= at+r.time.election()
+	return reported && r.state.heard[id] <= at+r.time.election() && !r.links.get(id).portClosed
 }
 
 // transferStarted records that a snapshot is being sent. A former leader's snapshot may still be in flight, so the

@@ -107,7 +107,6 @@ func TestReplicaResumesAtAnyNode(t *testing.T) {
 		},
 		"snapshot install": func(t *testing.T, c harness.Nodes) {
 			away := c.Others(c.Leader(t))[0]
-			time.Sleep(time.Second) // the leader keeps the log for a node that vanishes right after a pop
 			c.FillWithout(t, away, "k", 300, 20_000)
 			away.Start()
 			away.AwaitOutput("snapshot installed")
