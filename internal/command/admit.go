@@ -30,7 +30,9 @@ func (s *Spec) CallOf(db int, args [][]byte) fsm.Call {
 	script := s.Flags&RunsScript != 0
 	slow := script || read && s.Flags&Fast == 0
 	takes := s.takes || s.records
-	return fsm.Call{DB: db, Args: args, Read: read, Script: script, Slow: slow, Makes: makes, Takes: takes}
+	call := fsm.Call{DB: db, Args: args, Read: read, Script: script, Slow: slow, Makes: makes, Takes: takes}
+	call.Internal.Custom = s.custom && !read
+	return call
 }
 
 // onlyRecords reports whether a command records something that is often already recorded. Like a pop, it is first tried

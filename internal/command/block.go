@@ -298,7 +298,8 @@ func MayDeliver(calls []fsm.Call) bool {
 	for i := range calls {
 		c, name := &calls[i], calls[i].Args[0]
 		takes := c.Takes && !onlyRecords(name)
-		if takes || c.Script || string(name) == "TRY" || len(name) == len(readGroup) && isOption(name, readGroup) {
+		runsCode := c.Script || c.Internal.Custom
+		if takes || runsCode || string(name) == "TRY" || len(name) == len(readGroup) && isOption(name, readGroup) {
 			return true
 		}
 	}

@@ -493,8 +493,9 @@ type Call struct {
 
 	// Internal is for Redoubt's own server, and may change in any release.
 	Internal struct {
-		Unit unit.Mark // ignored in an Atomic request
-		Pop  *PopID    // if not nil, the log records the reply
+		Unit   unit.Mark // ignored in an Atomic request
+		Custom bool      // a write of the embedding application, which may do anything that a script can
+		Pop    *PopID    // if not nil, the log records the reply
 	}
 }
 

@@ -40,7 +40,8 @@ func mayLose(calls []Call) bool {
 	for _, call := range calls {
 		delivers := call.writes() && command.MayDeliver([]fsm.Call{call.Spec.CallOf(call.DB, call.Args)})
 		removes = removes || delivers
-		returns = returns || delivers && call.Spec.Category != command.CategoryGeneric || call.Spec.ReadsValue()
+		onlyDeletes := call.Spec.Category == command.CategoryGeneric && !call.Spec.OfProgram()
+		returns = returns || delivers && !onlyDeletes || call.Spec.ReadsValue()
 	}
 	return removes && returns
 }
