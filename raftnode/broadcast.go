@@ -27,7 +27,9 @@ const (
 	// broadcastQueueMax limits the bytes queued for the next frame. Further messages are dropped.
 	broadcastQueueMax = transport.QueueMax
 	// silenceElections is the number of election timeouts after which a silent member is reported.
-	silenceElections  = 4
+	silenceElections = 4
+	// idleElections is the number of election timeouts after which a learner without subscribers logs its absence.
+	idleElections     = 8
 	broadcastHeadSize = 1 + 8 + 8 // kind, run of the sender, number of the first message
 )
 
@@ -57,9 +59,11 @@ type broadcaster struct {
 	deliveries *deliveries
 	askLeader  func(request) bool // on the loop
 	hasLeader  func() bool        // likewise
+	listens    func() bool        // see Config.Listens
 
-	wake  signal
-	ticks int // since the last keepalive
+	wake           signal
+	ticks          int // since the last keepalive
+	idleHeartbeats int // for which senders have waited for this learner in vain
 
 	mu           sync.Mutex
 	frame        []byte // space for the header, then messages with their lengths; nil if there are no messages
@@ -79,6 +83,7 @@ func (b *broadcaster) wire(g *Group) {
 		deliveries: &g.deliveries,
 		askLeader:  g.requests.send,
 		hasLeader:  g.loop.state.hasLeader,
+		listens:    g.cfg.Listens,
 		wake:       newSignal(),
 	}
 }
@@ -153,6 +158,7 @@ func (b *broadcaster) tick() {
 	for _, r := range absences {
 		b.askLeader(r)
 	}
+	b.leaveIfIdle()
 	b.mu.Lock()
 	b.keepalive = true
 	b.wantsReceipt = b.wantsReceipt || waits
@@ -161,6 +167,16 @@ func (b *broadcaster) tick() {
 		b.flush()
 	} else {
 		b.wake.notify()
+	}
+}
+
+// leaveIfIdle stops the senders from waiting for a learner that has had no subscribers for a while.
+func (b *broadcaster) leaveIfIdle() {
+	ms := b.peers.members()
+	b.idleHeartbeats = countStreak(b.idleHeartbeats, ms.isAttendingLearner(b.peers.self) && !b.listens())
+	if b.idleHeartbeats*b.time.heartbeatTicks > idleElections*b.time.electionTicks {
+		b.idleHeartbeats = 0
+		b.askLeader(request{Attendance: new(ms.nextAttendance(b.peers.self)), Overdue: true})
 	}
 }
 
@@ -272,8 +288,8 @@ type broadcastSource struct {
 	silent    bool          // its silence was reported, or needs no report
 	departed  processID     // the process whose farewell confirmed that nothing is missing, if any
 
-	// mayIgnoreUs is set if the member's deliveries may succeed without a receipt from this node. That is so while this
-	// node is a learner, and until a frame shows that the member knows of its promotion.
+	// mayIgnoreUs is set if the member's deliveries may succeed without a receipt from this node. That is so for a
+	// learner, until a frame shows that the member knows of its promotion or its attendance.
 	mayIgnoreUs   bool
 	receiptNext   uint64 // next, as of the last receipt
 	followUpIndex uint64 // the highest log index at which another receipt is scheduled
@@ -366,20 +382,19 @@ func (b *broadcastReceiver) seemsDown(id uint64) bool {
 		broken && silence > downHeartbeats*b.time.heartbeat()
 }
 
-// membersChanged calls Config.Missed if this node has been marked absent. It also does so if this node was demoted
-// while a member was silent, because that member's deliveries no longer wait for it.
+// membersChanged calls Config.Missed when deliveries stop waiting for this node, because it is absent or was demoted.
 func (b *broadcastReceiver) membersChanged(before *membership) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	self, now := b.peers.self, b.peers.members()
-	missed := now.Attendance[self].absences() != before.Attendance[self].absences()
-	was, _ := before.find(self)
+	absent := now.Attendance[self].absences() != before.Attendance[self].absences()
 	demoted := before.hasReceipts(self) && !now.hasReceipts(self)
+	was, _ := before.find(self)
+	wasIgnored := was.Learner && !before.hasReceipts(self)
 	for _, s := range b.sources {
-		missed = missed || demoted && s.silent
-		s.mayIgnoreUs = s.mayIgnoreUs || was.Learner // even if the source has been silent since
+		s.mayIgnoreUs = s.mayIgnoreUs || wasIgnored // even if the source has been silent since
 	}
-	if missed {
+	if absent || demoted {
 		b.missed(self)
 	}
 }

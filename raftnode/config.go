@@ -149,6 +149,9 @@ type Config struct {
 	// their sender, or this node if it has become absent, or 0 as in BroadcastHandler.Lost. It must not block, and may
 	// be nil.
 	Missed func(from uint64)
+	// Listens reports whether this node still needs the deliveries that Internal.Attend has asked for. Senders stop
+	// waiting for a learner that does not. It must not block, and may be nil.
+	Listens func() bool
 	// Wall and Clock are the sources of time. Wall returns the time of day. Clock never goes back; it measures leases
 	// and timeouts. By default they come from internal/system/clock.
 	Wall  func() time.Time
@@ -160,6 +163,9 @@ type Config struct {
 }
 
 func (c *Config) setDefaults() {
+	if c.Listens == nil {
+		c.Listens = func() bool { return true }
+	}
 	if c.Missed == nil {
 		c.Missed = func(uint64) {}
 	}

@@ -287,6 +287,9 @@ func readDeliveryHeader(r *reader) *deliveryHeader {
 // A delivery waits for every voter, so one dead voter would block all deliveries. The sender therefore asks the leader
 // to log that voter as absent, after which nobody waits for it. The same entry tells the voter that it may have missed
 // messages. It stays absent until it needs messages again, so a flapping node only delays the others once.
+//
+// A learner may be far away, so senders only wait for it while it needs messages. It asks for that by logging an
+// absence and a return, and logs another absence when its last subscriber has left.
 
 // attendance counts how often a member has become absent or has returned. It is odd while the member is absent.
 type attendance uint64
@@ -304,7 +307,16 @@ type attendanceEntry struct {
 // hasReceipts reports whether deliveries wait for a member unless it is absent.
 func (ms *membership) hasReceipts(id uint64) bool {
 	m, found := ms.find(id)
-	return found && !m.Learner && ms.version() >= gate.AcknowledgedMessages
+	if m.Learner {
+		return ms.Attendance[id] > 0 && ms.version() >= gate.OrderedMessages
+	}
+	return found && ms.version() >= gate.AcknowledgedMessages
+}
+
+// isAttendingLearner reports whether a member is a learner that deliveries wait for.
+func (ms *membership) isAttendingLearner(id uint64) bool {
+	m, _ := ms.find(id)
+	return m.Learner && ms.hasReceipts(id) && !ms.Attendance[id].isAbsent()
 }
 
 // nextAttendance returns the entry that makes a member absent, or ends its absence.
@@ -346,9 +358,9 @@ func (l *loop) logAttendance(e attendanceEntry, overdue bool) answer {
 	return l.state.proposeControl(encodeJSON(entryAttendance, e))
 }
 
-// Attend passes a read barrier and, if this node is marked absent, marks it present again. From then on, for every new
-// delivery that succeeds, the node either receives its messages or calls Config.Missed. That callback may fire before
-// the caller is ready for it, which the caller can detect with stillAttends.
+// Attend passes a read barrier and marks this node present, unless senders already wait for it. From then on, for every
+// new delivery that succeeds, the node either receives its messages or calls Config.Missed. That callback may fire
+// before the caller is ready for it, which the caller can detect with stillAttends.
 //
 // Errors: see ReadBarrier.
 func (g *Internal) Attend() (stillAttends func() bool, err error) {
@@ -356,10 +368,12 @@ func (g *Internal) Attend() (stillAttends func() bool, err error) {
 		return nil, err
 	}
 	current := func() attendance { return g.peers.members().Attendance[g.peers.self] }
-	count := current()
-	if count.isAbsent() {
+	ms := g.peers.members()
+	count := ms.Attendance[g.peers.self]
+	isNewLearner := !ms.hasReceipts(g.peers.self) && ms.version() >= gate.OrderedMessages
+	for err == nil && (count.isAbsent() || count == 0 && isNewLearner) {
 		count++
-		r := request{Attendance: &attendanceEntry{g.peers.self, count}}
+		r := request{Attendance: &attendanceEntry{g.peers.self, count}, Overdue: true}
 		_, err = g.requests.ask(r, g.cfg.RequestTimeout, func() bool { return current() >= count })
 	}
 	if errors.Is(err, ErrTimeout) {

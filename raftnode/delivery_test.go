@@ -175,6 +175,8 @@ func TestDeliveryToLearner(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		c.eventually("the demotion is reported", func() bool { return c.hasMissed(learner) })
+		c.nodes[learner].audience.misses.Store(0)
 		c.wantNoMiss(learner)
 		logged := c.nodes[leader].Status().LastIndex
 		c.net.isolate(a, true)
@@ -184,6 +186,25 @@ func TestDeliveryToLearner(t *testing.T) {
 		}
 		c.eventually("the learner reports the silence", func() bool { return c.hasMissed(learner) })
 		c.wantNoMiss(leader)
+	})
+}
+
+func TestDeliveryToAttendingLearner(t *testing.T) {
+	withDeliveries(t, func(t *testing.T, c *cluster, leader, a, learner uint64) {
+		if err := c.change(leader, raftnode.OpDemote, raftnode.Member{ID: learner}); err != nil {
+			t.Fatal(err)
+		}
+		stillAttends, err := c.nodes[learner].Internal().Attend()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.nodes[learner].audience.misses.Store(0)
+		c.deliver(a, "first", learner)
+		c.wantNoMiss(learner)
+		c.net.isolate(learner, true)
+		c.deliver(a, "second")
+		c.net.isolate(learner, false)
+		c.eventually("the learner finds its absence", func() bool { return !stillAttends() })
 	})
 }
 
@@ -213,6 +234,10 @@ func TestDeliveryDuringPromotion(t *testing.T) {
 			change := func(op raftnode.Op, id uint64) {
 				if err := c.change(leader, op, raftnode.Member{ID: id}); err != nil {
 					t.Fatal(err)
+				}
+				if op == raftnode.OpDemote && id == promoted {
+					c.eventually("the demotion is reported", func() bool { return c.hasMissed(promoted) })
+					c.nodes[promoted].audience.misses.Store(0)
 				}
 				c.wantNoMiss(promoted)
 			}

@@ -5,14 +5,13 @@ import pb "go.etcd.io/raft/v3/raftpb"
 // A client's messages travel on two paths, as broadcasts and in the log, and neither may overtake the other.
 //
 // A broadcast must follow the logged messages before it. Each frame therefore names the last entry with messages that
-// the sender had applied when the delivery began. The sender waits for the voters to apply that entry, but not for
-// learners and absent voters, so a receiver holds the frame, and all later ones of that sender, until it has applied
+// the sender had applied when the delivery began. The sender waits for the members to apply that entry, but not
+// for absent ones, so a receiver holds the frame, and all later ones of that sender, until it has applied
 // the entry. Frames that are held for too long, or take too much memory, are dropped, and count as a gap.
 //
-// A logged message must follow the broadcasts before it. Those were acknowledged before it was proposed, so a voter
+// A logged message must follow the broadcasts before it. Those were acknowledged before it was proposed, so a member
 // has either received them, or finds its own absence earlier in the log. The applier ends its batch at an absence, so
-// that Config.Missed precedes the message. It also ends it at an entry for which a frame is held. A learner has no such
-// proof for a frame that is still on its way.
+// that Config.Missed precedes the message. It also ends it at an entry for which a frame is held.
 
 // follows returns the log index that must be applied before the frame's messages are delivered.
 func (f *receivedFrame) follows() uint64 {

@@ -116,7 +116,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 	s.users.Denials.Audit = &s.recorder.Audit
 	s.users.Denials.Users = s.users.Current
 	s.cursors = cursors.New(s.resources.Limits.Budget)
-	s.broker = broker.New(engine.Broadcast, s.extensions.Deliveries(), &s.modes.Sentinel)
+	s.broker = broker.New(status.NodeID, engine.Broadcast, s.extensions.Deliveries(), &s.modes.Sentinel)
 	s.contention = newContention(engine.Broadcast, s.isLeading)
 	s.tracking = tracking.New(engine.Staleness, s.clients.trackingClient)
 	s.topology = topology.New(topology.Config{
@@ -205,6 +205,7 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		Shards:      s.shards,
 		Topology:    s.topology,
 		Home:        s.home,
+		Fence:       s.broker.Fence,
 		Proxies:     router.NewPool(s.ctx),
 		Timeout:     s.cfg.RequestTimeout,
 		ClusterMode: &s.modes.Cluster,

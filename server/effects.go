@@ -108,10 +108,17 @@ func (b *broadcasts) HeardNumbered(from, run, first uint64, messages [][]byte) {
 		stamp.Number++
 		if m, ok := nodeinfo.DecodeMessage(data); ok {
 			b.broker.Feed.Heard(from, stamp, broker.KindOf(m), m.Channel, m.Text)
+		} else if len(data) > 0 && data[0] == nodeinfo.MessageAboutOrder {
+			if awaited, ok := pubsub.DecodeFence(data[1:]); ok {
+				b.broker.HeardFence(from, stamp, awaited)
+			}
 		}
 	}
 	b.broker.Feed.Passed(from, stamp)
 }
+
+// HasSubscribers tells a learner whether publishers must keep waiting for it.
+func (b *broadcasts) HasSubscribers() bool { return b.broker.Local.Any() }
 
 // Lost is part of nodeinfo.BroadcastHandler.
 func (b *broadcasts) Lost(from uint64) {

@@ -93,6 +93,7 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 	}
 	t.Executing = true
 	s.chooseEngineCalls()
+	s.Backends.OrderTransaction(t.Queue)
 	return s.transact()
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
-	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/unit"
 	"redoubt/server/internal/commands"
@@ -55,7 +54,6 @@ type planner struct {
 	db           int
 	count, bytes int  // of the planned commands
 	writes       bool // a planned call writes
-	logs         bool // mayLogMessages has held
 }
 
 // planRequest plans a request that begins with a keyspace call. Unless mixed is set, it contains only such calls.
@@ -169,13 +167,18 @@ func (p *planner) advance(n int) {
 func (p *planner) addCall(e *commands.Entry, args *[][]byte) bool {
 	// A slow command shares a request only with itself.
 	mayFollow := !p.first.Slow && !e.Slow || e == p.first && (!e.IsScan() || p.count < requestScansMax)
-	if !mayFollow || p.runsAlone(e, *args) || e.MayWait(*args) || !p.backend.Joins(e, p.db, *args) {
+	if !mayFollow || p.runsAlone(e, *args) || e.MayWait(*args) || !p.joins(e, *args) {
 		return false
 	}
 	p.exec.Add(&p.work.Segment, e, p.db, args)
 	p.writes = p.writes || e.Write && e.Spec.MayWrite(*args)
 	p.advance(1)
 	return true
+}
+
+// joins reports whether the backend accepts a call outside a transaction as the next unit.
+func (p *planner) joins(e *commands.Entry, args [][]byte) bool {
+	return p.isInOrder(e, p.db, args) && p.backend.Joins(e, p.db, args)
 }
 
 // addHandled adds a command that has a handler.
@@ -203,7 +206,7 @@ func (p *planner) addHandled(e *commands.Entry, args *[][]byte) bool {
 		p.addStep(e, args)
 	case isEcho(e, *args):
 		p.addStep(e, args)
-	case !p.runsInEngine(e) || e.Publishes && !p.mayLogMessages() || !p.backend.Joins(e, p.db, *args):
+	case !p.runsInEngine(e) || e.Publishes && !p.mayLogMessages() || !p.joins(e, *args):
 		return false
 	default:
 		if e.Publishes {
@@ -227,15 +230,10 @@ func (p *planner) runsInEngine(e *commands.Entry) bool {
 }
 
 // mayLogMessages reports whether messages that have no writes in their own unit may go through the log. That only pays
-// off in a request that is logged anyway. Publishers do not wait for learners, where a logged message could therefore
-// overtake an earlier broadcast.
+// off in a request that is logged anyway.
 func (p *planner) mayLogMessages() bool {
-	p.logs = p.logs || p.writes && !p.work.LeftMessage && p.engine.Version() >= gate.Units &&
-		!slices.ContainsFunc(p.engine.Members(), isLearner)
-	return p.logs
+	return p.writes && !p.work.LeftMessage && p.engine.Version() >= gate.Units
 }
-
-func isLearner(m nodeinfo.Member) bool { return !m.Voter }
 
 func (p *planner) addStep(e *commands.Entry, args *[][]byte) {
 	p.work.plan.steps = append(p.work.plan.steps, plannedStep{entry: e, args: args, before: len(p.work.Calls)})
@@ -350,6 +348,8 @@ func (p *planner) placeTransaction(queue []execute.Queued) bool {
 	lead := p.Backends.Lead(queue)
 	switch {
 	case p.Multi.Watched != nil || p.Backends.Watches() || !p.backend.SharesRequest(queue):
+		return false
+	case !p.Backends.IsInOrder(p.Backends.OutletsOfTransaction(queue)):
 		return false
 	case p.first != nil:
 		return lead == nil || p.backend.Joins(lead.Entry, p.db, lead.Args)

@@ -19,6 +19,7 @@ const (
 	librariesCommand = "NODE|LIBRARIES"
 	repeatedCommand  = "NODE|REPEATED"
 	scriptCommand    = "NODE|SCRIPT"
+	publishesCommand = "NODE|PUBLISHES"
 )
 
 var errNotAtHome = resp.NewError(
@@ -44,6 +45,7 @@ func (t *versionTable) catalogCommands() []Spec {
 		spec(librariesCommand, 1, ReadOnly, cmdLibraries, "Returns all libraries."),
 		spec(repeatedCommand, -4, ReadOnly, t.scripts.cmdRepeated, "Finds out whether libraries have a change."),
 		spec(scriptCommand, 2, ReadOnly, cmdScriptText, "Returns the text of a script."),
+		spec(publishesCommand, 2, ReadOnly, t.scripts.cmdPublishes, "Finds out whether a function may publish."),
 		recoverPopSpec,
 	}
 }

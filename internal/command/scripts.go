@@ -49,6 +49,8 @@ type program struct {
 	name   string // sha in hexadecimal digits
 	text   string
 	stored atomic.Bool // it was in the state in its last run
+
+	publishes bool // see namesPublish
 }
 
 // library is a compiled library.
@@ -56,6 +58,8 @@ type library struct {
 	*script.Library
 	text    []byte
 	version uint32 // of the cluster, which determines the globals that the functions have captured
+
+	publishes bool // see namesPublish
 }
 
 // errAborted is the reply in a read that was aborted, for example because it needs the log. No client gets it.
@@ -97,7 +101,7 @@ func (s *Scripts) compiled(tx *fsm.Txn, text []byte, sha [shaBytes]byte) (*progr
 	if err != nil {
 		return nil, err
 	}
-	p := &program{Program: compiled, sha: sha, name: hexSHA(sha), text: string(text)}
+	p := &program{Program: compiled, sha: sha, name: hexSHA(sha), text: string(text), publishes: namesPublish(text)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.bytes += len(text)
@@ -127,9 +131,10 @@ func (s *Scripts) load(tx *fsm.Txn, name string, text []byte) (*library, error) 
 		return nil, err
 	}
 	l = &library{
-		Library: compiled,
-		text:    bytes.Clone(text),
-		version: tx.Version(),
+		Library:   compiled,
+		text:      bytes.Clone(text),
+		version:   tx.Version(),
+		publishes: namesPublish(text),
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -313,6 +313,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		Priority:           cfg.LeaderPriority,
 		Broadcasts:         n.hub,
 		Missed:             n.hub.missed,
+		Listens:            n.hub.listens,
 		Program:            program,
 		VersionLimit:       cfg.MaxClusterVersion,
 		Changed:            n.changed.fire,

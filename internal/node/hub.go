@@ -36,14 +36,16 @@ func (h *hub) broadcast(message []byte) {
 	}
 }
 
-// send broadcasts a message and, for a pub/sub message, reports its sequence number to the server. Other messages skip
-// that callback because their senders may hold server locks.
+// send broadcasts a message and, for a pub/sub message or a fence, reports its sequence number to the server. Other
+// messages skip that callback because their senders may hold server locks.
 func (h *hub) send(message []byte) {
 	if len(message) > 0 && message[0] == nodeinfo.MessageAboutClaims { // it is repeated, so its loss is no gap
 		h.group.Notify(message)
 		return
 	}
-	if _, published := nodeinfo.DecodeMessage(message); !published {
+	_, published := nodeinfo.DecodeMessage(message)
+	isFence := len(message) > 0 && message[0] == nodeinfo.MessageAboutOrder
+	if !published && !isFence {
 		h.group.BroadcastNumbered(message)
 		return
 	}
@@ -116,6 +118,19 @@ func (h *hub) missed(from uint64) {
 		}
 	}
 	h.subscribers.endAll(ErrMissed)
+}
+
+// listens implements raftnode.Config.Listens.
+func (h *hub) listens() bool {
+	if h.subscribers.count.Load() > 0 {
+		return true
+	}
+	l := h.listener.Load()
+	if l == nil {
+		return false
+	}
+	server, knows := (*l).(interface{ HasSubscribers() bool })
+	return !knows || server.HasSubscribers()
 }
 
 // Wants implements fsm.Observer. It combines what the server and the subscribers need.

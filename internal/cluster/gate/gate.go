@@ -316,4 +316,8 @@ const (
 	// UnicodePatterns gives regular expressions in a JSONPath the classes and word boundaries of Unicode, and rejects
 	// those whose syntax means something else to Redis.
 	UnicodePatterns = Next
+
+	// OrderedMessages lets deliveries wait for a learner that has subscribers, and adds fences between shards. Neither
+	// changes what the log holds.
+	OrderedMessages = Next
 )

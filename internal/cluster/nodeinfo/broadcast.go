@@ -51,6 +51,8 @@ const (
 	// MessageAboutClaims says whether a node serves clients as their master. Package topology defines the rest of its
 	// bytes.
 	MessageAboutClaims = 7
+	// MessageAboutOrder is a fence between published messages. Package pubsub defines the rest of its bytes.
+	MessageAboutOrder = 8
 )
 
 // EncodeMessage encodes a published message for the other nodes.

@@ -314,6 +314,26 @@ func (c *Client) Forward(call Call, here func() resp.Reply) resp.Reply {
 	})
 }
 
+// Fence executes VerbFence at another shard. A repeated fence is harmless, so a lost reply is retried.
+func (c *Client) Fence(at shard.ID, fence []byte) resp.Reply {
+	if !c.hasVersion(at, gate.OrderedMessages) {
+		return errUnserved
+	}
+	for retry := newBackoff(); ; {
+		p, reply := c.proxyAt(at)
+		if p != nil {
+			c.send(p, Begin{}, control(VerbFence, fence))
+			reply = p.readShort()
+		}
+		if reply.Cause == resp.CauseUncertain {
+			reply = errLost
+		}
+		if !c.again(&retry, at, &reply) {
+			return reply
+		}
+	}
+}
+
 // Do executes a keyspace command of any scope.
 func (c *Client) Do(call Call) (reply resp.Reply) {
 	defer c.NoteOutcome(&call, &reply)

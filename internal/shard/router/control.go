@@ -38,6 +38,8 @@ const (
 	VerbPop = "POP"
 	// VerbRecover takes an fsm.PopID, and has the reply of command.RecoverPopCall.
 	VerbRecover = "RECOVER"
+	// VerbFence takes a pubsub.Fence, broadcasts it, and returns one that has its stamp. It needs gate.OrderedMessages.
+	VerbFence = "FENCE"
 )
 
 func control(verb string, args ...[]byte) [][]byte {

@@ -56,6 +56,9 @@ func (c *Client) Watch(call Call, here func() resp.Reply) resp.Reply {
 // Watches reports whether the client watches keys. c may be nil.
 func (c *Client) Watches() bool { return c != nil && c.watch.active }
 
+// WatchedSlot returns the slot of those keys.
+func (c *Client) WatchedSlot() uint16 { return c.watch.slot }
+
 // Unwatch forgets the keys of WATCH. c may be nil.
 func (c *Client) Unwatch() {
 	if c == nil {

@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/shard/router"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
+	"redoubt/server/internal/messaging/pubsub"
 	"redoubt/server/internal/remote/relay"
 	"redoubt/server/internal/remote/topology"
 )
@@ -38,6 +39,8 @@ type Config struct {
 	Home     *Home
 	Proxies  *router.Pool
 	Timeout  time.Duration // how long a call waits for a shard or a slot
+
+	Fence func(awaited pubsub.Fence) (pubsub.Stamp, error) // see broker.Broker.Fence
 
 	ClusterMode, SplitKeys *atomic.Bool  // the settings cluster-face and split-keys
 	ValueMax               *atomic.Int64 // the setting proto-max-bulk-len
@@ -99,6 +102,7 @@ type Client struct {
 	batch    router.Batch  // of the current segment
 	router   *clientRouter // nil until it is needed
 	scripts  sentScripts
+	outlets  Outlets     // of the last call that had any
 	refusal  *resp.Reply // see Refusal
 	merged   bool        // see ExpectMerge
 }

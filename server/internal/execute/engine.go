@@ -7,6 +7,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/lastknown"
 )
 
@@ -38,6 +39,15 @@ func checked(req *fsm.Request, err error) error {
 		return fmt.Errorf("the engine answered %d of %d calls", len(req.Replies), len(req.Calls))
 	}
 	return err
+}
+
+// Peek executes an internal read on this node's state as it is. It returns an error rather than wait.
+func (e *Engine) Peek(call fsm.Call) resp.Reply {
+	req := &fsm.Request{Calls: []fsm.Call{call}, Latest: true, Users: fsm.Unchecked} // only those can skip a barrier
+	if e.store.TryRead(req, true, func(error) {}) != nodeinfo.Done || len(req.Replies) != 1 {
+		return nodeinfo.ErrorReply(nodeinfo.ErrStale)
+	}
+	return req.Replies[0]
 }
 
 // Barrier waits until this node has applied all acknowledged writes. If the node is configured for local reads and

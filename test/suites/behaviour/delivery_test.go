@@ -35,7 +35,7 @@ func TestMessageOfTransaction(t *testing.T) {
 			subscriber.wantNext("[message __keyevent@0__:set " + key + "]")
 			subscriber.wantNext("[smessage " + key + " last]")
 		}
-	}, except("messages of different shards have no order", shapeMoving, shapeHome))
+	}, except("the transaction would span shards", shapeHome))
 }
 
 // TestMessagesOfOneConnection alternates between broadcasts and all the ways in which a message gets into the log.
@@ -79,6 +79,5 @@ func TestMessagesOfOneConnection(t *testing.T) {
 				}
 			}
 		}
-	}, onProcesses, selected(shapeSpread, shapeRouted, shapeHome),
-		except("messages of different shards have no order", shapeMoving))
+	}, onProcesses, selected(shapeSpread, shapeRouted, shapeHome, shapeMoving))
 }

@@ -59,6 +59,7 @@ var internalCases = []internalCase{
 	{call: "NODE|LIBRARIES", kinds: "keys"},
 	{call: "NODE|REPEATED FUNCTION DELETE name", kinds: "keys"},
 	{call: "NODE|SCRIPT digest", kinds: "keys"},
+	{call: "NODE|PUBLISHES name", kinds: "keys"},
 	{call: "NODE|CURSOR name name 1", kinds: "keys", mayFail: true},
 	{call: "NODE|INDEXES", kinds: "keys"},
 	{call: "COUNTPROGRAMS", kinds: "keys"},

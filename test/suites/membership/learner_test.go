@@ -107,6 +107,47 @@ func TestTwoSites(t *testing.T) {
 	})
 }
 
+// Publishers wait for the other site only while it has subscribers, whose messages would otherwise swap.
+func TestSubscriberAtOtherSite(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		main, far := newSites(t)
+		near := main.Others(main.Leader(t))[0]
+		publisher := harness.Dial(t, near.Addr)
+		waitsForFar := func() bool {
+			begun := time.Now()
+			if _, err := publisher.Do("PUBLISH", "news", "broadcast"); err != nil {
+				t.Fatal(err)
+			}
+			return time.Since(begun) >= betweenSites // on the fake clock
+		}
+		if waitsForFar() {
+			t.Error("PUBLISH waits for a learner without subscribers")
+		}
+		subscriber := harness.Dial(t, far.Addr)
+		if _, err := subscriber.Do("SUBSCRIBE", "news"); err != nil {
+			t.Fatal(err)
+		}
+		near.LinkTo(far.Process).Delay(100 * time.Millisecond) // the log comes from the leader
+		for range 3 {
+			waitsForFar()
+			if _, err := publisher.Do("EVAL", "redis.call('PUBLISH', 'news', 'logged')", "0"); err != nil {
+				t.Fatal(err)
+			}
+			for _, want := range []string{"[message news broadcast]", "[message news logged]"} {
+				if got, err := subscriber.Receive(); fmt.Sprint(got) != want {
+					t.Fatalf("got %v, %v, want %s", got, err, want)
+				}
+			}
+			time.Sleep(time.Minute)
+		}
+		subscriber.Close()
+		time.Sleep(time.Minute)
+		if waitsForFar() {
+			t.Error("PUBLISH still waits after the subscriber has left")
+		}
+	})
+}
+
 // awaitLeads keeps the log growing, so that a node is not judged by a few slow syncs of a busy machine.
 func awaitLeads(t *testing.T, p *harness.Node) {
 	t.Helper()

@@ -25,20 +25,22 @@ type Broker struct {
 	Feed   *pubsub.Feed          // for the subscribers of other shards, and those that return from another node
 	Feeds  atomic.Bool           // there are or were other shards, so feed needs all messages of the log
 
+	self         uint64 // the node's ID
 	broadcast    func(message []byte)
 	Deliveries   nodeinfo.Deliveries
 	publishing   sync.RWMutex // see Quiesce
 	sentinelMode *atomic.Bool // clients on data ports get Sentinel events too
 }
 
-// New returns a broker without subscribers. broadcast sends a message to all other nodes.
-func New(broadcast func(message []byte), deliveries nodeinfo.Deliveries, sentinelMode *atomic.Bool) *Broker {
+// New returns a broker without subscribers for the node self. broadcast sends a message to all other nodes.
+func New(self uint64, broadcast func(message []byte), deliveries nodeinfo.Deliveries, sentinel *atomic.Bool) *Broker {
 	b := &Broker{
 		Local:        pubsub.New(),
 		events:       pubsub.New(),
+		self:         self,
 		broadcast:    broadcast,
 		Deliveries:   deliveries,
-		sentinelMode: sentinelMode,
+		sentinelMode: sentinel,
 	}
 	b.Remote = pubsub.NewRemote(b.Local, func(message []byte) {
 		broadcast(append([]byte{nodeinfo.MessageAboutSubscriptions}, message...))
@@ -131,6 +133,29 @@ func (b *Broker) AwaitLogged() error {
 		return err
 	}
 	return finish()
+}
+
+// Fence broadcasts a fence after all acknowledged messages, and returns a stamp by which another fence can name it.
+func (b *Broker) Fence(awaited pubsub.Fence) (pubsub.Stamp, error) {
+	finish, err := b.Deliveries.Begin()
+	if err != nil {
+		return pubsub.Stamp{}, err
+	}
+	b.broadcast(awaited.Append([]byte{nodeinfo.MessageAboutOrder}))
+	stamp := b.Feed.Position()[b.self] // before finish, which thus covers any later broadcast that this includes
+	return stamp, finish()
+}
+
+// HeardFence passes a fence to the subscribers of this node and to the mirrors.
+func (b *Broker) HeardFence(from uint64, stamp pubsub.Stamp, awaited pubsub.Fence) {
+	b.Local.EachClient(func(c pubsub.Client) {
+		if client, isSession := c.(*Client); isSession {
+			if m := client.Mirror.Load(); m != nil {
+				m.Fence(stamp, awaited)
+			}
+		}
+	})
+	b.Feed.HeardFence(from, stamp, awaited) // last, because its position says that the subscribers have the fence
 }
 
 // MergeNames adds the channels that other nodes have listed to those of this node.

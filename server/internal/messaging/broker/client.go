@@ -135,8 +135,8 @@ func (s *Client) StartMonitoring(end func()) {
 
 // End ends all subscriptions and MONITOR without telling the client.
 func (s *Client) End() {
+	s.All.UnsubscribeAll(&s.Subscriber) // first, so that no message overtakes those that the mirror holds
 	s.CloseMirror()
-	s.All.UnsubscribeAll(&s.Subscriber)
 	if s.Monitoring.Swap(false) {
 		s.endMonitor()
 	}
@@ -170,7 +170,19 @@ func (s *Client) MayMiss(from uint64) bool {
 func (s *Client) Protocol() int { return s.out.Protocol() }
 
 // Push is part of pubsub.Client.
-func (s *Client) Push(message []byte) { s.conn.Out.Push(message) }
+func (s *Client) Push(message []byte) {
+	if m := s.Mirror.Load(); m != nil {
+		m.Push(message) // it may have to follow a message of another shard
+	} else {
+		s.Send(message)
+	}
+}
+
+// Send is part of mirror.Client.
+func (s *Client) Send(messages []byte) { s.conn.Out.Push(messages) }
+
+// Position is part of mirror.Client.
+func (s *Client) Position() pubsub.Position { return s.broker.Feed.Position() }
 
 // invalidationsMax is how many bytes may be queued for a client when an invalidation arrives. It is higher than
 // connection.PushLimit because a tracking client also reads, so its queue may be full of replies.

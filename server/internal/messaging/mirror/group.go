@@ -24,8 +24,16 @@ func (p position) covers(stamps ...pubsub.Stamp) bool {
 	return !slices.ContainsFunc(stamps, func(s pubsub.Stamp) bool { return s.After(p[s.Source]) })
 }
 
+func (p position) advance(stamps ...pubsub.Stamp) {
+	for _, s := range stamps {
+		if !p.covers(s) {
+			p[s.Source] = s
+		}
+	}
+}
+
 // proxyGroup holds a subscriber's proxies on one shard. subscriber.mu guards it, and must be held when calling any
-// method except dial, run, take, askPrimary, change, subscribe, catchUp, maintain and limitWait.
+// method except dial, run, take, askPrimary, askPosition, change, subscribe, catchUp, maintain and limitWait.
 type proxyGroup struct {
 	subscriber *subscriber
 	client     Client
@@ -65,6 +73,7 @@ func newProxyGroup(s *subscriber, shards Shards, about relay.Client, id shard.ID
 		work:       make(chan struct{}, 1),
 	}
 	g.ctx, g.end = context.WithCancel(s.ctx)
+	s.merger.setRefresh(id, g.askPosition)
 	g.stamped = addrs != nil
 	if !g.stamped {
 		g.add("")
@@ -167,6 +176,7 @@ func (g *proxyGroup) takeAnswer(p *proxy, at []pubsub.Stamp) {
 	p.waitsSince = time.Now()
 	if p == g.primary {
 		g.advance(at...)
+		g.subscriber.merger.reach(g.shard, at)
 		g.endProbations()
 	} else if p.probation != nil && p.answered == p.probation.request {
 		// Ignore the log's stamp. The barrier covers the log, and a primary whose node restarted after that message
@@ -199,20 +209,23 @@ func (g *proxyGroup) takeMessage(p *proxy, m message) {
 }
 
 func (g *proxyGroup) deliver(m message) {
-	if !g.opened {
-		g.withheld = g.withheld || len(m.matches) > 0
-	} else if !g.stamped || !g.seen.covers(m.stamp) {
-		g.subscriber.push(m)
+	switch isNew := !g.stamped || !g.seen.covers(m.stamp); {
+	case len(m.matches) == 0:
+		if awaited, isFence := pubsub.DecodeFence(m.text); isFence && isNew {
+			g.subscriber.merger.fence(g.shard, m.stamp, awaited)
+		}
+	case !g.opened:
+		g.withheld = true
+	case isNew:
+		g.subscriber.push(g.shard, m)
 	}
 	g.advance(m.stamp)
 }
 
 // advance records that no message up to the given stamps remains to be delivered.
 func (g *proxyGroup) advance(stamps ...pubsub.Stamp) {
+	g.seen.advance(stamps...)
 	for _, s := range stamps {
-		if !g.seen.covers(s) {
-			g.seen[s.Source] = s
-		}
 		if s.IsSeal() {
 			g.watermark = max(g.watermark, s.Index)
 		}
@@ -264,6 +277,15 @@ func (g *proxyGroup) ask(p *proxy, calls ...[][]byte) int {
 	}
 	await.Notify(g.work)
 	return p.send(append(slices.Clip(calls), newCall(relay.ControlCommand, [][]byte{[]byte(verb)}))...)
+}
+
+// askPosition asks an idle primary for its position, without waiting.
+func (g *proxyGroup) askPosition() {
+	g.subscriber.mu.Lock()
+	defer g.subscriber.mu.Unlock()
+	if p := g.primary; p != nil && p.answered == p.asked {
+		g.ask(p)
+	}
 }
 
 // askPrimary sends relay.ControlCommand to the primary. It returns the proxy that answered, or nil if the group is

@@ -58,8 +58,10 @@ type Shards interface {
 // Client is the subscriber. Any goroutine may call its methods, which must not wait.
 type Client interface {
 	Protocol() int
-	Push(message []byte)
+	Send(messages []byte)
 	Disconnect()
+	// Position returns how far the messages of the client's own shard have got.
+	Position() pubsub.Position
 	// Reserve charges queued messages to the client, and reports whether they fit. Release returns the charge.
 	Reserve(bytes int) bool
 	Release(bytes int)
@@ -91,7 +93,8 @@ type Events func() fsm.EventClass
 //
 //  1. Open dials the voters of each other shard. The first proxy to connect becomes the group's primary.
 //  2. Subscribe and Unsubscribe send the change to all groups in parallel, and wait for it: see proxyGroup.change.
-//  3. Messages from the primary are pushed to the client. The standbys trim their buffers as seen advances.
+//  3. Messages from the primary go to the client through the merger (order.go). The standbys trim their buffers as seen
+//     advances.
 //  4. If the primary disconnects, or lags by failoverDelay or queueMax, a standby takes over and flushes its buffer.
 //  5. proxyGroup.maintain redials missing voters. A new proxy lacks earlier messages, so it stays on probation until
 //     the primary has delivered everything that precedes its subscription.
@@ -156,6 +159,8 @@ func Open(ctx context.Context, shards Shards, about relay.Client, client Client,
 		subscribed: map[pubsub.Key]bool{},
 	}, shards: shards, about: about}
 	m.ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	m.merger = &merger{ctx: m.ctx, client: client, shards: shards, fail: m.fail, streams: map[shard.ID]*stream{}}
+	m.merger.setRefresh(ownShard, func() { m.merger.reach(ownShard, slices.Collect(maps.Values(client.Position()))) })
 	defer context.AfterFunc(ctx, m.Close)()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -218,6 +223,7 @@ func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	m.ending = call
 	m.mu.Unlock()
 	m.changeAll(call)
+	m.merger.drain()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ending = nil
@@ -238,6 +244,7 @@ func (m *Mirror) SyncHome() {
 			g.askPrimary([]byte(VerbPosition))
 		}
 	}
+	m.merger.drain()
 }
 
 func (m *Mirror) changeAll(call [][]byte) {
@@ -381,6 +388,7 @@ func (g *proxyGroup) catchUp(majority int) error {
 // subscriber is what the groups of a Mirror share: the client and its subscriptions.
 type subscriber struct {
 	client Client
+	merger *merger
 	events Events
 	ctx    context.Context // done when the Mirror is closed
 
@@ -406,8 +414,8 @@ func (s *subscriber) subscribeAll() (calls [][][]byte) {
 	return calls
 }
 
-// push gives a message to the client. The caller must hold the lock.
-func (s *subscriber) push(msg message) {
+// push gives a shard's message to the client. The caller must hold the lock.
+func (s *subscriber) push(from shard.ID, msg message) {
 	if s.ctx.Err() != nil || s.events == nil && IsKeyspaceEvent(msg.channel) {
 		return
 	}
@@ -420,6 +428,6 @@ func (s *subscriber) push(msg message) {
 			words = append(words, resp.NewBulkString(key.Name()))
 		}
 		push := resp.NewPush(append(words, resp.NewBulk(msg.channel), resp.NewBulk(msg.text)))
-		s.client.Push(push.Append(nil, s.client.Protocol()))
+		s.merger.push(from, push.Append(nil, s.client.Protocol()))
 	}
 }

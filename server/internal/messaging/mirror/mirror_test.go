@@ -31,7 +31,9 @@ type recorder struct {
 
 func (*recorder) Protocol() int { return 3 }
 
-func (r *recorder) Push(message []byte) {
+func (*recorder) Position() pubsub.Position { return nil }
+
+func (r *recorder) Send(message []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.pushed += string(message)

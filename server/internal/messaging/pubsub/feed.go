@@ -282,19 +282,7 @@ func (f *Feed) pushSeal() {
 }
 
 func (s *Subscriptions) pushToAll(message []byte) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	all := map[*Subscriber]bool{}
-	for kind := range kinds {
-		for _, subscribers := range s.clients[kind] {
-			for sub := range subscribers.all {
-				all[sub] = true
-			}
-		}
-	}
-	for sub := range all {
-		sub.client.Push(message)
-	}
+	s.EachClient(func(c Client) { c.Push(message) })
 }
 
 // usedBytesMax bounds the names in Feed.used, which matter only in the first seconds of a shard.

@@ -40,12 +40,13 @@ type Subscriptions struct {
 	mu      sync.Mutex
 	clients [kinds]map[string]subscribers           // by channel or pattern
 	sizes   [kinds]atomic.Int64                     // of clients
+	active  map[*Subscriber]bool                    // those with a subscription
 	changed func(kind Kind, name string, count int) // reports the new number of subscribers to Remote
 }
 
 // New returns an empty set of subscriptions.
 func New() *Subscriptions {
-	s := &Subscriptions{changed: func(Kind, string, int) {}}
+	s := &Subscriptions{active: map[*Subscriber]bool{}, changed: func(Kind, string, int) {}}
 	for kind := range s.clients {
 		s.clients[kind] = map[string]subscribers{}
 	}
@@ -195,6 +196,15 @@ func (s *Subscriptions) Any() bool {
 	return s.Count(Channels)+s.Count(Patterns)+s.Count(ShardChannels) > 0
 }
 
+// EachClient visits the clients that have a subscription. Nothing is published meanwhile, so visit must not wait.
+func (s *Subscriptions) EachClient(visit func(Client)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for sub := range s.active {
+		visit(sub.client)
+	}
+}
+
 // Names returns the channels with subscribers that match a pattern; nil matches all.
 func (s *Subscriptions) Names(kind Kind, pattern []byte) []string {
 	s.mu.Lock()
@@ -336,6 +346,7 @@ func (s *Subscriptions) add(sub *Subscriber, kind Kind, name string) {
 	sub.made++
 	sub.names[kind][name] = sub.made
 	sub.counts[kind].Add(1)
+	s.active[sub] = true
 	if !IsSentinelEvent(kind, name) {
 		sub.published.Add(1)
 	}
@@ -399,6 +410,9 @@ func (s *Subscriptions) remove(sub *Subscriber, kind Kind, name string) {
 	}
 	delete(sub.names[kind], name)
 	sub.counts[kind].Add(-1)
+	if !sub.Subscribed() {
+		delete(s.active, sub)
+	}
 	if !IsSentinelEvent(kind, name) {
 		sub.published.Add(-1)
 	}

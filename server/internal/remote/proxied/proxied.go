@@ -27,6 +27,7 @@ import (
 	"redoubt/server/internal/keywatch/tracking"
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/messaging/mirror"
+	"redoubt/server/internal/messaging/pubsub"
 	"redoubt/server/internal/monitoring/clientlist"
 	"redoubt/server/internal/syntax"
 )
@@ -167,6 +168,8 @@ func (c *Control) execute(verb string, args [][]byte) resp.Reply {
 		return c.expectVersion(args[0], args[1])
 	case verb == router.VerbRecover && len(args) == 1:
 		return c.recoverPop(args[0])
+	case verb == router.VerbFence && len(args) == 1:
+		return c.fence(args[0])
 	case verb == router.VerbMulti:
 		return c.client.Multi.Begin(c.client.SelectedDB())
 	case verb == router.VerbListen:
@@ -292,6 +295,19 @@ func (c *Control) feedPosition(barrier bool) resp.Reply {
 		nodes = append(nodes, m.ID)
 	}
 	return resp.NewBulk(b.Feed.EncodePosition(nodes))
+}
+
+// fence implements router.VerbFence.
+func (c *Control) fence(encoded []byte) resp.Reply {
+	awaited, ok := pubsub.DecodeFence(encoded)
+	if !ok {
+		return syntax.ErrSyntax
+	}
+	stamp, err := c.cfg.Broker.Fence(awaited)
+	if err != nil {
+		return c.exec.Config.Failures.Reply(err)
+	}
+	return resp.NewBulk(pubsub.Fence{Stamp: stamp}.Append(nil))
 }
 
 // isFeedComplete implements mirror.VerbComplete.

@@ -19,15 +19,19 @@ const (
 // a busy machine. On the fake clock, where disks hang for longer, ExpectNoSilentGap checks this instead.
 const gapLimit = 8 * time.Second
 
+// fenceLimit is less than any request timeout.
+const fenceLimit = 500 * time.Millisecond
+
 const publishScript = "return redis.call('PUBLISH', ARGV[1], ARGV[2])"
 
 // route is how a message travels.
 type route int
 
 const (
-	direct route = iota // PUBLISH
-	logged              // through the home's log, from a transaction, a script or a keyspace event
-	bySlot              // through whichever shard has the slot, in no order
+	direct      route = iota // PUBLISH
+	logged                   // through the home's log, from a transaction, a script or a keyspace event
+	bySlot                   // through whichever shard has the slot
+	spreadEvent              // a keyspace event of a spread key, in no order
 )
 
 type message struct {
@@ -113,7 +117,7 @@ func (p *subscriptions) publish(c *client) {
 		m := message{id: id, topics: []string{eventPattern}, route: logged}
 		prefix := c.burstPrefix()
 		if prefix == SpreadPrefix {
-			m.route = bySlot
+			m.route = spreadEvent
 		}
 		m.call = c.do("ZADD", prefix+"event:"+id, "1", "member")
 		p.messages.add(m)
@@ -252,7 +256,7 @@ func (s *subscription) check(messages []message, c *conditions) error {
 		}
 		received[id] = push
 		for _, m := range messages[:i] {
-			if received[m.id] == nil && s.isOwed(m) && mustKeepOrder(m, messages[i], push, c) {
+			if received[m.id] == nil && s.isOwed(m) && mustKeepOrder(m, messages[i], c) {
 				return violation(id+" arrived without "+m.id+" before it", s.confirmed, m.call, messages[i].call, push)
 			}
 		}
@@ -271,10 +275,10 @@ func (s *subscription) check(messages []message, c *conditions) error {
 	return nil
 }
 
-// mustKeepOrder applies the rules of docs/internals/design/pubsub.md to two messages, of which a was sent first and b
-// has arrived.
-func mustKeepOrder(a, b message, arrival *call, c *conditions) bool {
-	// At a learner, a logged message can overtake a broadcast that a slow link holds up.
-	mayOvertake := a.route == direct && b.route == logged && c.anySilent(a.begin.at, arrival.end.at)
-	return a.sharesConn(b.call) && a.route != bySlot && b.route != bySlot && !mayOvertake
+// mustKeepOrder applies the rules of docs/internals/design/pubsub.md to two messages, of which a was sent first.
+func mustKeepOrder(a, b message, c *conditions) bool {
+	// The publisher gives up on the fence of a shard that is down, but not at once.
+	mayLackFence := (a.route == bySlot || b.route == bySlot) && b.end.at.Sub(a.end.at) > fenceLimit &&
+		c.anySilent(a.begin.at, b.end.at)
+	return a.sharesConn(b.call) && a.route != spreadEvent && b.route != spreadEvent && !mayLackFence
 }

@@ -1,0 +1,75 @@
+package mirror
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/shard"
+	"redoubt/server/internal/messaging/pubsub"
+)
+
+// fenceAt names a fence of shard 1, where the client is, or of shard 2.
+func fenceAt(id shard.ID, number uint64) pubsub.Fence {
+	return pubsub.Fence{Shard: id, Stamp: pubsub.Stamp{Source: 5 + uint64(id), Number: number}}
+}
+
+func (n *node) hearFence(number uint64, awaited pubsub.Fence) {
+	n.feed.HeardFence(1, fenceAt(2, number).Stamp, awaited)
+	synctest.Wait()
+}
+
+func (s *scene) hearHere(text string) { s.Push([]byte(">" + encoded(text))) }
+
+func TestFences(t *testing.T) {
+	// A publisher sends 1 on shard 2, then 2 on shard 1, then 4 on shard 2.
+	there := func(s *scene) {
+		s.primary.hear(1)
+		s.primary.hearFence(2, pubsub.Fence{})
+		s.primary.hearFence(3, fenceAt(1, 2))
+		s.primary.hear(4)
+	}
+	here := func(s *scene) {
+		s.Fence(fenceAt(1, 1).Stamp, fenceAt(2, 2))
+		s.hearHere("2")
+		s.Fence(fenceAt(1, 2).Stamp, pubsub.Fence{})
+	}
+	play(t, "the other shard lags", gate.OrderedMessages, func(s *scene) {
+		here(s)
+		s.want("", false)
+		there(s)
+		s.want("1 2 4", false)
+	})
+	play(t, "the own shard lags", gate.OrderedMessages, func(s *scene) {
+		there(s)
+		s.want("1", false)
+		here(s)
+		s.want("2 4", false)
+	})
+	play(t, "the awaited fence is held itself", gate.OrderedMessages, func(s *scene) {
+		s.primary.hearFence(1, fenceAt(3, 1))
+		s.primary.hear(2)
+		s.primary.hearFence(3, pubsub.Fence{})
+		s.Fence(fenceAt(1, 1).Stamp, fenceAt(2, 3))
+		s.hearHere("4")
+		s.want("", false)
+		s.merger.fence(3, fenceAt(3, 1).Stamp, pubsub.Fence{})
+		s.want("2 4", false)
+	})
+	play(t, "the client came too late for the fence", gate.OrderedMessages, func(s *scene) {
+		s.primary.feed.Passed(1, fenceAt(2, 2).Stamp)
+		here(s)
+		s.want("2", false)
+	})
+	play(t, "the fence never comes", gate.OrderedMessages, func(s *scene) {
+		here(s)
+		time.Sleep(timeout)
+		s.want("", true)
+	})
+	play(t, "there is no memory", gate.OrderedMessages, func(s *scene) {
+		s.crowded.Store(true)
+		s.Fence(fenceAt(1, 1).Stamp, fenceAt(2, 2))
+		s.want("", true)
+	})
+}

@@ -1,0 +1,161 @@
+package shards_test
+
+import (
+	"crypto/sha1"
+	"fmt"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"redoubt/test/internal/scenario"
+	"redoubt/test/nodetest"
+	"redoubt/test/tier"
+)
+
+const (
+	announce    = "redis.call('publish', 'news', ARGV[1])"
+	announceAny = "redis.call(ARGV[2], 'news', ARGV[1])"
+)
+
+// announcer publishes the numbers from 1 on over one connection, in every way and on both shards of a cacheCluster.
+type announcer struct {
+	peer
+	digest string
+	sent   int
+}
+
+func (c cacheCluster) newAnnouncer(t *testing.T, at *nodetest.Process) *announcer {
+	at.MustDo("FUNCTION", "LOAD", "REPLACE",
+		"#!lua name=order\nredis.register_function('announce', function(KEYS, ARGV) "+announce+" end)")
+	return &announcer{peer: connectTo(t, at.Addr), digest: fmt.Sprint(at.MustDo("SCRIPT", "LOAD", announce))}
+}
+
+// calls returns one round of calls. Each message is on another shard than the one before it.
+func (a *announcer) calls() (calls [][]string) {
+	next := func() string {
+		a.sent++
+		return strconv.Itoa(a.sent)
+	}
+	return [][]string{
+		{"EVAL", announce, "1", "c:key", next()},
+		{"PUBLISH", "news", next()},
+		{"EVALSHA", a.digest, "1", "c:key", next()},
+		{"EVAL", announce, "1", "home", next()},
+		{"FCALL", "announce", "1", "c:key", next()},
+		{"SET", "home", "v"},
+		{"PUBLISH", "news", next()},
+		{"MULTI"}, {"SET", "c:key", "v"}, {"PUBLISH", "news", next()}, {"EXEC"},
+		{"MULTI"}, {"SET", "home", "v"}, {"PUBLISH", "news", next()}, {"EXEC"},
+		{"SPUBLISH", "c:news", next()},
+		{"MULTI"}, {"GET", "c:key"}, {"PUBLISH", "news", next()}, {"EXEC"},
+		{"EVAL", announceAny, "1", "c:key", next(), "PUBLISH"},
+		{"FCALL", "announce", "1", "home", next()},
+	}
+}
+
+// run sends calls in pipelines of a given length.
+func (a *announcer) run(calls [][]string, pipelined int) {
+	a.t.Helper()
+	for pipeline := range slices.Chunk(calls, pipelined) {
+		for _, call := range pipeline {
+			if err := a.Send(call...); err != nil {
+				a.t.Fatal(err)
+			}
+		}
+		for _, call := range pipeline {
+			if _, err := a.Receive(); err != nil {
+				a.t.Fatalf("%q: %v", call, err)
+			}
+		}
+	}
+}
+
+func listenAt(t *testing.T, at *nodetest.Process) peer {
+	p := connectTo(t, at.Addr)
+	p.expect("SUBSCRIBE news", "[subscribe news 1]")
+	p.expect("SSUBSCRIBE c:news", "[ssubscribe c:news 1]")
+	return p
+}
+
+// hearsAll fails the test unless the messages count up without a gap. It returns false if the connection ends first.
+func hearsAll(p peer, last int) bool {
+	p.t.Helper()
+	for n := 1; n <= last; n++ {
+		switch got := p.next(); got {
+		case "closed":
+			return false
+		case fmt.Sprintf("[message news %d]", n), fmt.Sprintf("[smessage c:news %d]", n):
+		default:
+			p.t.Fatalf("got %s, want message %d", got, n)
+		}
+	}
+	return true
+}
+
+// TestOrderAcrossShards delays the other shard's messages on their way to one node.
+func TestOrderAcrossShards(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := withCache(3)(t)
+		followers := c.cache.Cluster().Followers()
+		far := followers[0]
+		c.home.LinkTo(far).Delay(50 * time.Millisecond)
+		for _, at := range []*nodetest.Process{c.home, followers[1]} {
+			subscribers := []peer{listenAt(t, far), listenAt(t, c.home)}
+			a := c.newAnnouncer(t, at)
+			a.run(a.calls(), 1)
+			a.run(a.calls(), 100)
+			for _, s := range subscribers {
+				if !hearsAll(s, a.sent) {
+					t.Error("a subscriber was disconnected")
+				}
+				s.Close()
+			}
+		}
+	})
+}
+
+// TestOrderAcrossShardsAfterFreeze: a node that resumes finds all streams full, and reads them in any order.
+func TestOrderAcrossShardsAfterFreeze(t *testing.T) {
+	tier.E2E(t)
+	t.Parallel()
+	c := withCache(3)(t)
+	frozen := c.cache.Cluster().Followers()[0]
+	steady, sleeper := listenAt(t, c.home), listenAt(t, frozen)
+	a := c.newAnnouncer(t, c.home)
+	for range 10 {
+		a.run(a.calls(), 1)
+	}
+	frozen.Suspend()
+	for range 10 {
+		a.run(a.calls(), 100)
+	}
+	frozen.Thaw()
+	hearsAll(sleeper, a.sent)
+	if !hearsAll(steady, a.sent) {
+		t.Error("the subscriber of a healthy node was disconnected")
+	}
+}
+
+// Scripts that publish nothing must not pay for the order of messages.
+func TestQuietScriptsNeedNoFence(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		const count, delay = "return redis.call('INCR', KEYS[1])", 20 * time.Millisecond
+		c := withCache(1)(t)
+		c.home.MustDo("FUNCTION", "LOAD",
+			"#!lua name=quiet\nredis.register_function('count', function(KEYS) "+count+" end)")
+		c.cache.MustDo("EVAL", count+" -- there", "1", "c:key") // the home shard has never seen this script
+		digest := fmt.Sprintf("%x", sha1.Sum([]byte(count+" -- there")))
+		c.home.LinkTo(c.cache.Nodes[0]).Delay(delay)
+		a := announcer{peer: connectTo(t, c.home.Addr)}
+		for _, script := range [][]string{{"EVAL", count}, {"EVALSHA", digest}, {"FCALL", "count"}} {
+			calls := [][]string{{"PUBLISH", "news", "at home"}, append(script, "1", "c:key")}
+			a.run(calls, 1)
+			begun := time.Now()
+			a.run(calls, 1)
+			if took := time.Since(begun); took >= 2*delay { // on the fake clock
+				t.Errorf("%s took %v, which is more than one round trip", script[0], took)
+			}
+		}
+	})
+}
