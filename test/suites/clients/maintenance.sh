@@ -69,6 +69,6 @@ maintain() {
 end_tallies() { ((${#tally_pid[@]} == 0)) || kill -s KILL "${tally_pid[@]}" 2>/dev/null || true; }
 
 maintenance_checks() {
-	maintain go-redis go-redis-sentinel go-redis-sentinel-dialing redis-py redis-py-sentinel
+	maintain go-redis go-redis-sentinel go-redis-sentinel-dialing go-redis-sentinel-anonymous redis-py redis-py-sentinel
 	node_flags=--cluster-face maintain go-redis-cluster redis-py-cluster
 }

@@ -18,12 +18,14 @@ import (
 	"redoubt/server/internal/monitoring/clientlist"
 	"redoubt/server/internal/remote/source"
 	"redoubt/server/internal/remote/topology"
+	"redoubt/server/internal/socket/output"
 )
 
 // Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
 	Kind() emulation.Kind
+	Output() *output.Writer
 	Profile() *clientlist.Profile
 	// ReadsLocally reports whether reads may be served from this node's possibly stale state.
 	ReadsLocally() bool

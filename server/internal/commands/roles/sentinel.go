@@ -45,7 +45,9 @@ func (f *Family) forMaster(run commands.Handler[Client]) commands.Handler[Client
 // sentinelAddr gives go-redis the steady master, because it resends its writes in flight when the address changes.
 func (f *Family) sentinelAddr(c Client, args [][]byte) resp.Reply {
 	describe := f.Tracker.Settled
-	if c.Profile().Labels.IsGoRedis() {
+	// With DisableIdentity, its manner gives it away. Other libraries that name none use capitals or RESP2.
+	labels := c.Profile().Labels
+	if labels.IsGoRedis() || labels.LibName == "" && c.Output().Protocol() == 3 && string(args[0]) == "sentinel" {
 		describe = f.Tracker.Steady
 	}
 	return describe(c.Context(), c.Conn().IsTLS()).SentinelAddr(args)

@@ -21,6 +21,9 @@ func defaultClient(cfg config) (redis.UniversalClient, error) {
 		return redis.NewClient(&redis.Options{Dialer: dialAny(cfg.addrs)}), nil
 	case "go-redis-sentinel":
 		return redis.NewFailoverClient(sentinel), nil
+	case "go-redis-sentinel-anonymous":
+		sentinel.DisableIdentity = true
+		fallthrough
 	case "go-redis-sentinel-dialing": // every new connection asks for the master's address
 		sentinel.ConnMaxLifetime = 200 * time.Millisecond
 		return redis.NewFailoverClient(sentinel), nil
