@@ -3,6 +3,7 @@ package settings
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,6 +29,7 @@ type cluster struct {
 	state   *fsm.Machine
 	offers  map[uint64]*Offer
 	isGuest bool // it is a shard other than the home
+	fails   int  // how many of the next calls fail
 	last    fsm.Call
 	log     string // of the node that was started last
 }
@@ -78,6 +80,10 @@ func (c *cluster) offer(config string) *Offer {
 }
 
 func (c *cluster) apply(calls ...fsm.Call) (resp.Reply, error) {
+	if c.fails > 0 {
+		c.fails--
+		return resp.Reply{}, errors.New("the disk is full")
+	}
 	c.last = calls[0]
 	req := &fsm.Request{Calls: calls, Replies: make([]resp.Reply, 1), Users: fsm.Unchecked}
 	err := c.state.Apply([]fsm.Entry{{
@@ -269,4 +275,11 @@ func TestValuesOfTheServerComeLater(t *testing.T) {
 		c.roll(oldConfig, 1)
 		c.want(unchanged)
 	}
+}
+
+func TestFailedEditIsLoggedAndRetried(t *testing.T) {
+	c := newCluster(t, "maxmemory=1000000")
+	c.fails = 3
+	c.roll("maxmemory=2000000", 1)
+	c.want("2000000 allkeys-lru always ann:command bob:command default:command", "the disk is full")
 }

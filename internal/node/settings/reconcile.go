@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -102,9 +103,10 @@ func (r *Reconciler) attempt(ctx context.Context, s *survey, isLate bool) (done 
 	groups = slices.DeleteFunc(groups, func(g []string) bool { return r.isGroupDisputed(s, g, answers) })
 	edited = slices.DeleteFunc(edited, func(entry string) bool { return r.isEditDisputed(s, entry, answers) })
 	adopted := false
+	var err error
 	for _, g := range groups {
 		if len(silent) == 0 && s.isSupported(g) {
-			r.adopt(s, g)
+			err = cmp.Or(r.adopt(s, g), err)
 			adopted = true
 		} else if isLate {
 			r.warnOfDelay(s, g, silent)
@@ -112,11 +114,15 @@ func (r *Reconciler) attempt(ctx context.Context, s *survey, isLate bool) (done 
 	}
 	switch {
 	case lacksRecord:
-		_, _ = r.Log(command.StartupCall(s.cluster.Internal.Startup, startup.FirstRecord(r.Self, s.digests, answers)))
+		_, err = r.Log(command.StartupCall(s.cluster.Internal.Startup, startup.FirstRecord(r.Self, s.digests, answers)))
 	case len(silent) > 0 && isLate:
 		r.warnOfDelay(s, edited, silent)
 	case len(silent) == 0 && len(edited) > 0 && !adopted: // an edit would mark the rest of its group as set
-		r.apply(s, edited)
+		err = r.apply(s, edited)
+	}
+	if err != nil && isLate { // a single failure may be a change of the leader
+		r.warn("settings or users of this node have no effect yet: the cluster has failed to store them; retrying",
+			err.Error(), zap.Error(err))
 	}
 	return len(groups) == 0 && len(edited) == 0 && !lacksRecord
 }
@@ -165,7 +171,7 @@ func (r *Reconciler) isEditDisputed(s *survey, entry string, answers map[uint64]
 }
 
 // adopt proposes this node's values for a group of settings that has never been set.
-func (r *Reconciler) adopt(s *survey, group []string) {
+func (r *Reconciler) adopt(s *survey, group []string) error {
 	// Older versions can make the call conditional only for the settings whose changes they record.
 	once := s.cluster.Version >= gate.ChosenSettings || group[0] == "maxmemory" || group[0] == "appendfsync"
 	var pairs []string
@@ -174,13 +180,15 @@ func (r *Reconciler) adopt(s *survey, group []string) {
 			pairs = append(pairs, name, s.own[name])
 		}
 	}
-	if reply, err := r.Log(command.SetConfigCall(once, pairs...)); err == nil && reply.Kind == resp.OK.Kind {
+	reply, err := r.Log(command.SetConfigCall(once, pairs...))
+	if err == nil && reply.Kind == resp.OK.Kind {
 		r.Logger.Info("the cluster has taken settings that all nodes were started with", zap.Strings("settings", pairs))
 	}
+	return err
 }
 
 // apply proposes the unsettled entries on which all nodes agree.
-func (r *Reconciler) apply(s *survey, agreed []string) {
+func (r *Reconciler) apply(s *survey, agreed []string) error {
 	var changes, applied, foreign []string
 	members := append([]uint64{r.Self}, s.others...)
 	for _, entry := range agreed {
@@ -195,8 +203,8 @@ func (r *Reconciler) apply(s *survey, agreed []string) {
 		s.record.Settle(entry, s.digests)
 	}
 	reply, err := r.Log(command.StartupCall(s.cluster.Internal.Startup, s.record, changes...))
-	if err != nil || reply.Kind != resp.OK.Kind {
-		return
+	if err != nil || reply.Kind != resp.OK.Kind { // without an error, another node has changed the record first
+		return err
 	}
 	if applied != nil {
 		r.Logger.Info("the cluster has taken edits that all nodes were started with", zap.Strings("edits", applied))
@@ -204,6 +212,7 @@ func (r *Reconciler) apply(s *survey, agreed []string) {
 	if foreign != nil {
 		r.Logger.Info("edits have no effect at this shard", zap.Strings("edits", foreign))
 	}
+	return nil
 }
 
 // warnOfOverrides names the settings that were not edited, and for which the cluster was given another value.
