@@ -35,6 +35,7 @@ func TestCheckFailsLikeAStart(t *testing.T) {
 		{"--cluster-secret-file=commented", "comment"},
 		{"--join=127.0.0.1:1 --join-password-file=commented", "--join-password-file: the first line"},
 		{"--listen=", "--listen is empty"},
+		{"--unixsocketperm=999", "--unixsocketperm"},
 		{"--unixsocket=socket --unixsocketperm=999", "--unixsocketperm"},
 	} {
 		err := run(newParser(&cli{}, osenv.System, builtAs(Stamp{})), strings.Fields("check-config "+c.flags))

@@ -63,9 +63,7 @@ func checkListeners(s *settings.Node) (err error) {
 			return fmt.Errorf("--listen-also: %q is not a host: it gets the ports of --listen and --tls-listen", host)
 		}
 	}
-	if s.Server.UnixSocket != "" {
-		_, err = parseSocketMode(s.Server.UnixSocketPerm)
-	}
+	_, err = parseSocketMode(s.Server.UnixSocketPerm)
 	return err
 }
 
