@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -42,10 +43,13 @@ func TestFilesAreOwnerOnly(t *testing.T) {
 
 func TestProcessListHasNoPassword(t *testing.T) {
 	t.Parallel()
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has /proc")
+	}
 	p := harness.StartNode(t, "--masterauth=hunter2", "--requirepass", "hunter2")
 	shown, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.Cmd.Process.Pid))
 	if err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	if strings.Contains(string(shown), "hunter2") || !strings.Contains(string(shown), p.Addr) {
 		t.Errorf("the process list shows %q", shown)
