@@ -168,6 +168,8 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		state:    s.state,
 		users:    s.users,
 		failures: failures,
+
+		mayRestrict: s.mayRestrict,
 	}
 	_, unwrapped := s.engine.(redoubt.Engine)
 	_, measures := s.engine.(internals)

@@ -21,6 +21,8 @@ type gateway struct {
 	users     *access.Users
 	failures  execute.Failures
 	busyAfter atomic.Int64 // busy-reply-threshold in milliseconds
+
+	mayRestrict func() error
 }
 
 // admit resolves and authorizes a call. It returns the table entry, which is nil for an unknown command, and an error
@@ -55,6 +57,11 @@ func (g *gateway) admit(
 	busy := g.table.Scripts().Busy(g.busyAfter.Load())
 	if busy.IsError() && e.Spec.Flags&command.AllowBusy == 0 && !isDiagnostic(e, args) {
 		return e, busy
+	}
+	if e.ChangesUsers && restrictsDefault(e, args) {
+		if err := g.mayRestrict(); err != nil {
+			return e, resp.NewError("ERR " + err.Error())
+		}
 	}
 	return e, resp.Reply{}
 }

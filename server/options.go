@@ -105,6 +105,13 @@ type internalOptions struct {
 	// Sizes is zero except in tests.
 	Sizes sizes.Overrides
 
+	// BeforeRestrict is set if anybody may use the Raft port once it is open. It is called before clients are
+	// restricted, which an error prevents. If they were restricted before this run, Stop gets that error.
+	BeforeRestrict func() error
+	Stop           func(error)
+	// PlaintextRefusal, if set, is why peer-tls must remain require.
+	PlaintextRefusal error
+
 	// The remaining fields are set if the process runs as redis-server. Saver writes Redis's files. Users has the
 	// configured users in the syntax of an ACL file, and ReloadUsers reads them again.
 	Saver       *saving.Saver

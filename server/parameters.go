@@ -22,7 +22,6 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/shard/admin"
-	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/memory/budget"
 	"redoubt/server/internal/monitoring/recorder"
@@ -89,8 +88,9 @@ func (s *Server) newParameters() *params.Table {
 	declared := params.Declared(s.settings, replicated, map[*dynamic.Setting]params.Parameter{
 		dynamic.MaxClients.Setting:         {Check: maxClientsCheck(s.cfg.ClientsPossible)},
 		dynamic.LatencyPercentiles.Setting: {Check: recorder.CheckPercentiles},
+		dynamic.ProtectedMode.Setting:      {Check: s.restricting(params.Bool, "no")},
 
-		dynamic.RequirePass:     requirePass(s.users),
+		dynamic.RequirePass:     s.requirePass(),
 		dynamic.ReplicaReadOnly: s.readOnlyParameter(),
 		dynamic.PeerTLS:         s.peerTLSParameter(),
 		dynamic.WriteFence:      params.Fence(replicated, members),
@@ -162,11 +162,11 @@ func maxClientsCheck(possible int) func(string) (string, error) {
 }
 
 // requirePass returns the parameter that sets or removes the password of the cluster's default user.
-func requirePass(users *access.Users) params.Parameter {
+func (s *Server) requirePass() params.Parameter {
 	return params.Parameter{
-		Check: checkPassword,
+		Check: s.restricting(checkPassword, ""),
 		Get: func() string {
-			if users.Current().Default().NoPass() {
+			if s.users.Current().Default().NoPass() {
 				return ""
 			}
 			return passwordHidden
@@ -279,6 +279,9 @@ func (s *Server) peerTLSParameter() params.Parameter {
 			mode, err := params.OneOf(dynamic.PeerTLS.Choices...)(value)
 			if err == nil && (redoubt.PeerTLS(mode) == redoubt.TLSOff) != (current() == redoubt.TLSOff) {
 				return "", errPeerTLSRestart
+			}
+			if err == nil && redoubt.PeerTLS(mode) != redoubt.TLSRequire {
+				err = s.cfg.Internal.PlaintextRefusal
 			}
 			return mode, err
 		},

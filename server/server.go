@@ -127,6 +127,9 @@ func (s *Server) startWhenOpen() {
 	if s.cfg.ResetPassword && s.cfg.RequirePass != "" {
 		go s.resetPassword(s.cfg.RequirePass)
 	}
+	if s.cfg.Internal.BeforeRestrict != nil {
+		go s.watchRestriction()
+	}
 	go s.sampleThrottling()
 	go s.waits.run(s.ctx, s.extensions.Internal())
 	go s.home.Run()

@@ -129,6 +129,16 @@ type Options struct {
 	// ListenRefusal, if set, is why the Raft port must not open at all. A node with peers fails to start with this
 	// error, and a node without peers admits none.
 	ListenRefusal error
+	// BeforeListen, if set, is called before the Raft port opens. An error keeps the port closed.
+	BeforeListen func() error
+}
+
+// mayListen returns why the Raft port must not open now, or nil.
+func (o Options) mayListen() error {
+	if o.BeforeListen != nil {
+		return o.BeforeListen()
+	}
+	return o.ListenRefusal
 }
 
 func (o Options) env() *osenv.Env { return cmp.Or(o.Env, osenv.System) }

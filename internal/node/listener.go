@@ -47,11 +47,13 @@ func listenTCP(cfg Config) (raftnode.Transport, error) {
 
 // listen opens the transport, and updates cfg with the listener and with the port that the system has chosen, if any.
 func listen(p platform, cfg *Config, hasPeers bool) (raftnode.Transport, error) {
-	if hasPeers && cfg.ListenRefusal != nil {
-		return nil, cfg.ListenRefusal
-	}
 	if cfg.listenLate && !hasPeers {
 		cfg.RaftListener = newLateListener(*cfg)
+	}
+	if _, late := cfg.RaftListener.(*lateListener); hasPeers || !late {
+		if err := cfg.mayListen(); err != nil {
+			return nil, err
+		}
 	}
 	peers, err := p.listen(*cfg)
 	if tcp, ok := peers.(*transport.TCP); ok {
@@ -99,7 +101,7 @@ func (n *Node) watchForShards(ctx context.Context) {
 type lateListener struct {
 	via     network.Network
 	addr    string
-	refusal error         // see Options.ListenRefusal
+	mayOpen func() error
 	ready   chan struct{} // closed by open or Close
 
 	mu     sync.Mutex
@@ -111,7 +113,7 @@ func newLateListener(cfg Config) *lateListener {
 	return &lateListener{
 		via:     cfg.env().Network,
 		addr:    cfg.RaftListen,
-		refusal: cfg.ListenRefusal,
+		mayOpen: cfg.mayListen,
 		ready:   make(chan struct{}),
 	}
 }
@@ -120,8 +122,8 @@ func newLateListener(cfg Config) *lateListener {
 func (l *lateListener) open() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.ln != nil || l.closed || l.refusal != nil {
-		return l.refusal
+	if err := l.mayOpen(); l.ln != nil || l.closed || err != nil {
+		return err
 	}
 	ln, err := l.via.Listen("tcp", l.addr)
 	if err != nil {

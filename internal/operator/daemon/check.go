@@ -30,7 +30,7 @@ func configure(s *settings.Node, logger *zap.Logger) (cfg redoubt.Config, protec
 	if err != nil {
 		return cfg, protect, err
 	}
-	guardRaftPort(s, &cfg)
+	guardRaftPort(s, &cfg, &protect)
 	if err := configureShards(s, &cfg); err != nil {
 		return cfg, protect, err
 	}

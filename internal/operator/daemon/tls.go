@@ -17,6 +17,10 @@ import (
 type protection struct {
 	clients *wire.Certs // nil without TLS for clients
 	reload  []wire.Reloader
+
+	// guardRaftPort sets these for server.Config.Internal.
+	beforeRestrict   func() error
+	plaintextRefusal error
 }
 
 // certificates returns all certificates in use.

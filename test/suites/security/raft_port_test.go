@@ -6,11 +6,15 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
+	"redoubt/test/certs"
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 )
+
+const openToAnyone = "anyone who reaches the Raft port"
 
 var withoutSecret = []string{"REDOUBT_CLUSTER_SECRET=none"}
 
@@ -39,7 +43,7 @@ func TestLoneNodeKeepsRaftPortClosed(t *testing.T) {
 			first.MustWrite("SET", "k", "v")
 			second := harness.NewNode(t, 2, "--raft-listen", ports.Cluster.Free(t), "--sharding", flag, first.Addr)
 			second.Launch()
-			harness.AwaitLine(second, "anyone who reaches the Raft port")
+			harness.AwaitLine(second, openToAnyone)
 			if isOpen(raft) {
 				t.Fatal("the Raft port is open without a secret")
 			}
@@ -53,7 +57,7 @@ func TestLoneNodeKeepsRaftPortClosed(t *testing.T) {
 			})
 			first.Stop()
 			first.Env = nil
-			harness.MustNotStart(t, first, "anyone who reaches the Raft port")
+			harness.MustNotStart(t, first, openToAnyone)
 		})
 	}
 }
@@ -70,5 +74,89 @@ func TestUnprotectedNodeOpensRaftPortForPeers(t *testing.T) {
 	p.MustDo("RAFT", "ADD", "*", ports.Cluster.Free(t), "LEARNER")
 	if !isOpen(raft) {
 		t.Error("a new member cannot connect")
+	}
+}
+
+// startExposedPair starts two members without protected mode or a secret, as two containers would be.
+func startExposedPair(t *testing.T) (first, second *harness.Node) {
+	t.Helper()
+	start := func(args ...string) *harness.Node {
+		p, raft := newExposed(t, args...)
+		p.Args = append(p.Args, "--protected-mode=no", "--raft-advertise", raft)
+		p.Start()
+		p.MustWrite("SET", "k", "v")
+		return p
+	}
+	first = start()
+	return first, start("--join", first.Addr)
+}
+
+func TestOpenRaftPortPreventsPassword(t *testing.T) {
+	t.Parallel()
+	first, second := startExposedPair(t)
+	for _, p := range []*harness.Node{first, second} {
+		refused := harness.WantRefusal(t, openToAnyone)
+		refused(p.Do("CONFIG", "SET", "requirepass", "secret"))
+		refused(p.Do("CONFIG", "SET", "protected-mode", "yes"))
+		refused(p.Do("acl", "setuser", "default", ">secret"))
+		refused(p.Do("ACL", "SETUSER", "default", "off"))
+		refused(p.Do("ACL", "SETUSER", "default", "-@admin"))
+		p.MustDo("CONFIG", "SET", "requirepass", "", "protected-mode", "no")
+		p.MustDo("ACL", "SETUSER", "default", "ON", "nopass", "~*", "+@all")
+		p.MustDo("ACL", "SETUSER", "ann", "on", ">secret")
+	}
+
+	first.RestartWith(withoutSecret)
+	first.MustWrite("CONFIG", "SET", "requirepass", "secret")
+	harness.AwaitLine(second, "will not start again")
+	harness.MustRun(t, "call", "--addr", second.Addr, "--password", "secret", "SET", "k", "v")
+	second.Kill()
+	harness.MustNotStart(t, second, openToAnyone)
+	second.Env = withoutSecret
+	second.Start()
+	harness.MustRun(t, "call", "--addr", second.Addr, "--password", "secret", "PING")
+}
+
+func TestPasswordKeepsRaftPortClosed(t *testing.T) {
+	t.Parallel()
+	p, raft := newExposed(t, "--protected-mode=no")
+	p.Start()
+	p.MustWrite("CONFIG", "SET", "requirepass", "secret")
+	for range 2 {
+		conn := dialRedigo(t, p)
+		nodetest.Eventually(t, "the password works", func() bool {
+			_, err := conn.Do("AUTH", "secret")
+			return err == nil
+		})
+		harness.WantRefusal(t, openToAnyone)(conn.Do("RAFT", "ADD", "*", ports.Cluster.Free(t), "LEARNER"))
+		if isOpen(raft) {
+			t.Error("the Raft port is open")
+		}
+		p.RestartWith(nil)
+	}
+}
+
+// TestAutoTLSAloneAdmitsNoPlaintext has a node that waits for the other founders, so it cannot have seen their TLS.
+func TestAutoTLSAloneAdmitsNoPlaintext(t *testing.T) {
+	t.Parallel()
+	ca := certs.NewCA(t, "nodes")
+	auto := peerTLS("auto", ca, ca.Issue("node", time.Now().Add(time.Hour)))
+	p, raft := newExposed(t, auto...)
+	cluster := "--cluster=1=" + raft + ",2=" + ports.Cluster.Free(t)
+	p.Args = append(p.Args, "--id=1", cluster)
+	p.Launch()
+	other := harness.NewNode(t, 2, "--id=2", cluster)
+	other.Launch()
+	harness.AwaitLine(p, "received a connection without TLS")
+
+	other.Kill()
+	other.Args = append(other.Args, auto...)
+	other.Start()
+	nodetest.Eventually(t, "the nodes have founded a cluster", func() bool {
+		_, err := p.Do("SET", "k", "v")
+		return err == nil
+	})
+	for _, mode := range []string{"allow", "auto"} {
+		harness.WantRefusal(t, openToAnyone)(p.Do("CONFIG", "SET", "peer-tls", mode))
 	}
 }

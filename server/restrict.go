@@ -1,0 +1,67 @@
+package server
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/redis/acl"
+	"redoubt/internal/system/await"
+	"redoubt/server/internal/commands"
+)
+
+// restrictionPoll is how often watchRestriction looks at the default user.
+const restrictionPoll = 100 * time.Millisecond
+
+// openRules are the ACL rules that take nothing from a user who may do everything without a password.
+var openRules = strings.Fields("on nopass allcommands +@all allkeys ~* allchannels &*")
+
+// mayRestrict returns why clients must not be kept out or limited, or nil.
+func (s *Server) mayRestrict() error {
+	if s.cfg.Internal.BeforeRestrict == nil {
+		return nil
+	}
+	return s.cfg.Internal.BeforeRestrict()
+}
+
+// restricting extends the check of a parameter for which any value but open restricts clients.
+func (s *Server) restricting(check func(string) (string, error), open string) func(string) (string, error) {
+	return func(value string) (string, error) {
+		value, err := check(value)
+		if err == nil && value != open {
+			err = s.mayRestrict()
+		}
+		return value, err
+	}
+}
+
+// restrictsDefault reports whether a call may restrict the default user.
+func restrictsDefault(e *commands.Entry, args [][]byte) bool {
+	restricts := func(rule []byte) bool { return !slices.Contains(openRules, strings.ToLower(string(rule))) }
+	return e.Spec.Name == "ACL SETUSER" && string(args[2]) == acl.DefaultName &&
+		slices.ContainsFunc(args[3:], restricts)
+}
+
+// watchRestriction applies mayRestrict to a default user who was restricted in an earlier run, or through another node.
+// Only a starting node stops for it. Otherwise one command would end all nodes that still lack a secret.
+func (s *Server) watchRestriction() {
+	for starting := true; ; {
+		isCurrent := starting && s.engine.View().Leader != 0 && s.users.ReadLatest() == nil
+		if user := s.users.Current().Default(); !user.NeedsNoAuth() || !user.Unlimited() {
+			if err := s.mayRestrict(); err != nil && starting {
+				s.cfg.Internal.Stop(fmt.Errorf("the cluster restricts its default user, but %w", err))
+			} else if err != nil {
+				s.log.Error("the cluster now restricts its default user: this node will not start again as it is",
+					zap.Error(err))
+			}
+			return
+		}
+		starting = starting && !isCurrent
+		if !await.Sleep(s.ctx, restrictionPoll) {
+			return
+		}
+	}
+}
