@@ -243,5 +243,5 @@ func TestAlarmNamesThePause(t *testing.T) {
 		nodetest.Eventually(t, "the alarm has cleared", func() bool {
 			return infoField(operator.must("INFO", "alarms"), "alarms") == "0"
 		})
-	}, only("a pause concerns one node", shapeSingle))
+	}, except("the node that stays behind raises alarms of its own", shapeRelayed))
 }
