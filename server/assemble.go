@@ -101,7 +101,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Logger:      s.log,
 		HasJoined:   s.state.hasJoined,
 		Loading:     s.state.isLoading,
-		Changed:     s.clients.usersChanged,
+		Changed:     s.usersChanged,
 		Done:        s.ctx.Done(),
 	}, s.selfEngine())
 	s.state.loadUsers = sync.OnceFunc(s.users.Refresh)

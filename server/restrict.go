@@ -45,12 +45,26 @@ func restrictsDefault(e *commands.Entry, args [][]byte) bool {
 		slices.ContainsFunc(args[3:], restricts)
 }
 
+func isRestricted(users *acl.Users) bool {
+	user := users.Default()
+	return !user.NeedsNoAuth() || !user.Unlimited()
+}
+
+// usersChanged implements access.Config.Changed.
+func (s *Server) usersChanged(old, now *acl.Users, by uint64) {
+	if isRestricted(now) {
+		_ = s.mayRestrict() // a closed Raft port must stay closed from now on; watchRestriction reports an open one
+	}
+	s.clients.usersChanged(old, now, by)
+}
+
 // watchRestriction applies mayRestrict to a default user who was restricted in an earlier run, or through another node.
 // Only a starting node stops for it. Otherwise one command would end all nodes that still lack a secret.
 func (s *Server) watchRestriction() {
 	for starting := true; ; {
-		isCurrent := starting && s.engine.View().Leader != 0 && s.users.ReadLatest() == nil
-		if user := s.users.Current().Default(); !user.NeedsNoAuth() || !user.Unlimited() {
+		isCurrent := starting && !isRestricted(s.users.Current()) && s.engine.View().Leader != 0 &&
+			s.users.ReadLatest() == nil
+		if isRestricted(s.users.Current()) {
 			if err := s.mayRestrict(); err != nil && starting {
 				s.cfg.Internal.Stop(fmt.Errorf("the cluster restricts its default user, but %w", err))
 			} else if err != nil {
