@@ -101,7 +101,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Logger:      s.log,
 		HasJoined:   s.state.hasJoined,
 		Loading:     s.state.isLoading,
-		Changed:     s.clients.usersChanged,
+		Changed:     s.usersChanged,
 		Done:        s.ctx.Done(),
 	}, s.selfEngine())
 	s.state.loadUsers = sync.OnceFunc(s.users.Refresh)
@@ -168,6 +168,8 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		state:    s.state,
 		users:    s.users,
 		failures: failures,
+
+		mayRestrict: s.mayRestrict,
 	}
 	_, unwrapped := s.engine.(redoubt.Engine)
 	_, measures := s.engine.(internals)
