@@ -42,6 +42,11 @@ var plantedBugs = []struct {
 		symptom: `has missed messages|arrived without v\d+`,
 	},
 	{
+		mutant: mutant.New("no-fence", "a subscriber holds a shard's messages at a fence",
+			mutant.Replace("server/internal/messaging/mirror/order.go", "if mustHold", "OLD && !MUTANT")),
+		symptom: `arrived without v\d+`,
+	},
+	{
 		mutant: mutant.New("cache-needed", "subscribers outlive a cache shard",
 			mutant.Replace("server/internal/messaging/mirror/gap.go", "v.Map.Shard(id).HomeChannels", "OLD && !MUTANT")),
 		symptom: `has reached a client of the home`,
