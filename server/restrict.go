@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,11 +14,12 @@ import (
 	"redoubt/server/internal/commands"
 )
 
-// restrictionPoll is how often watchRestriction looks at the default user.
+// restrictionPoll is how often checkStoredRestriction asks for the latest users.
 const restrictionPoll = 100 * time.Millisecond
 
 // openRules are the ACL rules that take nothing from a user who may do everything without a password.
-var openRules = strings.Fields("on nopass allcommands +@all allkeys ~* allchannels &*")
+var openRules = strings.Fields("on nopass allcommands +@all allkeys ~* allchannels &* " +
+	"sanitize-payload skip-sanitize-payload")
 
 // mayRestrict returns why clients must not be kept out or limited, or nil.
 func (s *Server) mayRestrict() error {
@@ -50,32 +52,28 @@ func isRestricted(users *acl.Users) bool {
 	return !user.NeedsNoAuth() || !user.Unlimited()
 }
 
-// usersChanged implements access.Config.Changed.
+// usersChanged implements access.Config.Changed. It keeps a closed Raft port closed. An open one does not stop the
+// node, or one command would end all nodes that still lack a secret.
 func (s *Server) usersChanged(old, now *acl.Users, by uint64) {
 	if isRestricted(now) {
-		_ = s.mayRestrict() // a closed Raft port must stay closed from now on; watchRestriction reports an open one
+		if err := s.mayRestrict(); err != nil && !isRestricted(old) {
+			s.log.Error("the cluster now restricts its default user: this node will not start again as it is",
+				zap.Error(err))
+		}
 	}
 	s.clients.usersChanged(old, now, by)
 }
 
-// watchRestriction applies mayRestrict to a default user who was restricted in an earlier run, or through another node.
-// Only a starting node stops for it. Otherwise one command would end all nodes that still lack a secret.
-func (s *Server) watchRestriction() {
-	for starting := true; ; {
-		isCurrent := starting && !isRestricted(s.users.Current()) && s.engine.View().Leader != 0 &&
-			s.users.ReadLatest() == nil
-		if isRestricted(s.users.Current()) {
-			if err := s.mayRestrict(); err != nil && starting {
-				s.cfg.Internal.Stop(fmt.Errorf("the cluster restricts its default user, but %w", err))
-			} else if err != nil {
-				s.log.Error("the cluster now restricts its default user: this node will not start again as it is",
-					zap.Error(err))
-			}
-			return
-		}
-		starting = starting && !isCurrent
-		if !await.Sleep(s.ctx, restrictionPoll) {
-			return
-		}
+// checkStoredRestriction stops a starting node if its Raft port is open although the default user is restricted. It
+// first tries to catch up, because the cluster may have removed a password that the node still has.
+func (s *Server) checkStoredRestriction() {
+	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.RequestTimeout)
+	defer cancel()
+	await.Until(ctx, restrictionPoll, func() bool { return s.engine.View().Leader != 0 && s.users.ReadLatest() == nil })
+	if s.ctx.Err() != nil || !isRestricted(s.users.Current()) {
+		return
+	}
+	if err := s.mayRestrict(); err != nil {
+		s.cfg.Internal.Stop(fmt.Errorf("the cluster restricts its default user, but %w", err))
 	}
 }

@@ -128,7 +128,7 @@ func (s *Server) startWhenOpen() {
 		go s.resetPassword(s.cfg.RequirePass)
 	}
 	if s.cfg.Internal.BeforeRestrict != nil {
-		go s.watchRestriction()
+		go s.checkStoredRestriction()
 	}
 	go s.sampleThrottling()
 	go s.waits.run(s.ctx, s.extensions.Internal())
