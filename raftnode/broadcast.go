@@ -394,7 +394,9 @@ func (b *broadcastReceiver) membersChanged(before *membership) {
 	for _, s := range b.sources {
 		s.mayIgnoreUs = s.mayIgnoreUs || wasIgnored // even if the source has been silent since
 	}
-	if absent || demoted {
+	// A learner's subscribers from before this version have not attended.
+	upgraded := was.Learner && before.version() < gate.OrderedMessages && now.version() >= gate.OrderedMessages
+	if absent || demoted || upgraded {
 		b.missed(self)
 	}
 }

@@ -118,7 +118,7 @@ func (b *broadcasts) HeardNumbered(from, run, first uint64, messages [][]byte) {
 }
 
 // HasSubscribers tells a learner whether publishers must keep waiting for it.
-func (b *broadcasts) HasSubscribers() bool { return b.broker.Local.Any() }
+func (b *broadcasts) HasSubscribers() bool { return b.broker.NeedsBroadcasts() }
 
 // Lost is part of nodeinfo.BroadcastHandler.
 func (b *broadcasts) Lost(from uint64) {

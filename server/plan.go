@@ -7,6 +7,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/unit"
 	"redoubt/server/internal/commands"
@@ -230,10 +231,15 @@ func (p *planner) runsInEngine(e *commands.Entry) bool {
 }
 
 // mayLogMessages reports whether messages that have no writes in their own unit may go through the log. That only pays
-// off in a request that is logged anyway.
+// off in a request that is logged anyway. Until publishers wait for learners, a logged message could overtake an
+// earlier broadcast there.
 func (p *planner) mayLogMessages() bool {
-	return p.writes && !p.work.LeftMessage && p.engine.Version() >= gate.Units
+	version := p.engine.Version()
+	return p.writes && !p.work.LeftMessage && version >= gate.Units &&
+		(version >= gate.OrderedMessages || !slices.ContainsFunc(p.engine.Members(), isLearner))
 }
+
+func isLearner(m nodeinfo.Member) bool { return !m.Voter }
 
 func (p *planner) addStep(e *commands.Entry, args *[][]byte) {
 	p.work.plan.steps = append(p.work.plan.steps, plannedStep{entry: e, args: args, before: len(p.work.Calls)})

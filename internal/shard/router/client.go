@@ -316,9 +316,6 @@ func (c *Client) Forward(call Call, here func() resp.Reply) resp.Reply {
 
 // Fence executes VerbFence at another shard. A repeated fence is harmless, so a lost reply is retried.
 func (c *Client) Fence(at shard.ID, fence []byte) resp.Reply {
-	if !c.hasVersion(at, gate.OrderedMessages) {
-		return errUnserved
-	}
 	for retry := newBackoff(); ; {
 		p, reply := c.proxyAt(at)
 		if p != nil {

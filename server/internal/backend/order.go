@@ -35,11 +35,14 @@ func (c *Client) OutletsOf(e *commands.Entry, db int, args [][]byte) Outlets {
 	if v == nil {
 		return nil
 	}
-	call := callOf(e, db, args)
 	outlets := Outlets{v.Self}
-	if scope, slot := call.Scope(v.Map.Placement); scope == router.BySlot {
+	switch scope, slot := callOf(e, db, args).Scope(v.Map.Placement); {
+	case c.publishesAtHome(e):
+		outlets[0] = shard.Home
+	case c.SpeaksCluster() && !isRouted(v, e, db, args): // the call runs here, or is redirected
+	case scope == router.BySlot:
 		outlets = servers(v, slot)
-	} else if scope == router.AtHome || c.publishesAtHome(e) {
+	case scope == router.AtHome:
 		outlets[0] = shard.Home
 	}
 	if !c.IsInOrder(outlets) && !c.mayPublish(e, args) { // the first test is cheaper
@@ -56,6 +59,9 @@ func (c *Client) OutletsOfTransaction(queue []execute.Queued) (outlets Outlets) 
 	v := c.cfg.Shards.View()
 	if i < 0 || v == nil {
 		return nil
+	}
+	if c.SpeaksCluster() {
+		return Outlets{v.Self}
 	}
 	if c.Watches() {
 		return servers(v, c.router.WatchedSlot())
@@ -77,10 +83,25 @@ func (c *Client) viewForOrder(e *commands.Entry) *shard.View {
 	if !e.Publishes && !runsCode || c.conn == nil || c.traits.Proxied {
 		return nil
 	}
-	if v := c.cfg.Shards.View(); v != nil && len(v.Map.Shards) > 1 {
-		return v
+	v := c.cfg.Shards.View()
+	if v == nil || len(v.Map.Shards) < 2 || c.cfg.Node.Version() < gate.OrderedMessages {
+		return nil
 	}
-	return nil
+	for i := range v.Reports {
+		if version := v.Reports[i].Version; version != 0 && version < gate.OrderedMessages {
+			return nil
+		}
+	}
+	return v
+}
+
+// AssumeAllOutlets is for a client that arrives from another node, and may have published anywhere.
+func (c *Client) AssumeAllOutlets() {
+	if v := c.cfg.Shards.View(); v != nil {
+		for i := range v.Map.Shards {
+			c.outlets = c.outlets.with(v.Map.Shards[i].ID)
+		}
+	}
 }
 
 // servers returns the shards that may execute a call on a slot.
@@ -160,11 +181,13 @@ func (c *Client) fence(at shard.ID, awaited pubsub.Fence) (name pubsub.Fence, ok
 	var err error
 	switch v := c.cfg.Shards.View(); {
 	case v == nil, v.Map.Shard(at) == nil:
-	case at == v.Self && c.cfg.Node.Version() >= gate.OrderedMessages:
+	case at == v.Self:
 		name.Stamp, err = c.cfg.Fence(awaited)
 		ok = err == nil
-	case at != v.Self:
-		if reply := c.openRouter().Fence(at, awaited.Append(nil)); reply.Kind == resp.Bulk {
+	default:
+		r := c.openRouter()
+		r.host.writes = true // the call that follows is executed even if the client has left
+		if reply := r.Fence(at, awaited.Append(nil)); reply.Kind == resp.Bulk {
 			name, ok = pubsub.DecodeFence(reply.Bytes)
 		}
 	}

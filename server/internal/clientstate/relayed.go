@@ -123,6 +123,7 @@ func (s *State) Resume(state *relay.Session) {
 	for _, text := range state.Scripts {
 		s.Backends.AddScript(text)
 	}
+	s.Backends.AssumeAllOutlets()
 	s.Conn.In.Unread(state.Input)
 }
 

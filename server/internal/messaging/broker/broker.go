@@ -2,6 +2,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -25,7 +26,8 @@ type Broker struct {
 	Feed   *pubsub.Feed          // for the subscribers of other shards, and those that return from another node
 	Feeds  atomic.Bool           // there are or were other shards, so feed needs all messages of the log
 
-	self         uint64 // the node's ID
+	self         uint64                       // the node's ID
+	ownFence     atomic.Pointer[pubsub.Stamp] // of the node's latest fence
 	broadcast    func(message []byte)
 	Deliveries   nodeinfo.Deliveries
 	publishing   sync.RWMutex // see Quiesce
@@ -53,6 +55,9 @@ func New(self uint64, broadcast func(message []byte), deliveries nodeinfo.Delive
 func (b *Broker) Names(kind pubsub.Kind, pattern []byte) []string {
 	return append(b.Local.Names(kind, pattern), b.Feed.Mirrors.Names(kind, pattern)...)
 }
+
+// NeedsBroadcasts reports whether a client of this node subscribes to what clients publish.
+func (b *Broker) NeedsBroadcasts() bool { return !b.Local.Only(isFedByNode) }
 
 // SubscriptionsFor returns the subscriptions of the clients on data ports or on Sentinel ports.
 func (b *Broker) SubscriptionsFor(sentinelPort bool) *pubsub.Subscriptions {
@@ -142,12 +147,18 @@ func (b *Broker) Fence(awaited pubsub.Fence) (pubsub.Stamp, error) {
 		return pubsub.Stamp{}, err
 	}
 	b.broadcast(awaited.Append([]byte{nodeinfo.MessageAboutOrder}))
-	stamp := b.Feed.Position()[b.self] // before finish, which thus covers any later broadcast that this includes
-	return stamp, finish()
+	stamp := b.ownFence.Load() // before finish, which thus also covers a concurrent fence that this may be
+	if err := finish(); err != nil {
+		return pubsub.Stamp{}, err
+	}
+	return *cmp.Or(stamp, &pubsub.Stamp{}), nil // an application's engine may not number its broadcasts
 }
 
 // HeardFence passes a fence to the subscribers of this node and to the mirrors.
 func (b *Broker) HeardFence(from uint64, stamp pubsub.Stamp, awaited pubsub.Fence) {
+	if from == b.self {
+		b.ownFence.Store(&stamp)
+	}
 	b.Local.EachClient(func(c pubsub.Client) {
 		if client, isSession := c.(*Client); isSession {
 			if m := client.Mirror.Load(); m != nil {

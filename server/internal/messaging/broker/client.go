@@ -90,7 +90,7 @@ func (s *Client) Change(
 		push := resp.NewPush([]resp.Reply{resp.NewBulkString(word), channel, resp.NewInt(int64(count))})
 		encoded = push.Append(encoded, s.Protocol())
 		if !inTransaction {
-			s.conn.Out.Push(encoded)
+			s.Push(encoded)
 			s.unconfirmed += len(encoded)
 			encoded = encoded[:0]
 		}
@@ -99,6 +99,9 @@ func (s *Client) Change(
 		s.All.Subscribe(&s.Subscriber, kind, names, note)
 	} else {
 		s.All.Unsubscribe(&s.Subscriber, kind, names, note)
+	}
+	if m := s.Mirror.Load(); m != nil {
+		m.Drain() // the confirmations may be behind held messages, and must precede the next reply
 	}
 	changed()
 	if inTransaction {
@@ -161,9 +164,12 @@ func (s *Client) MayMiss(from uint64) bool {
 	if s.conn.Sentinel || !s.Subscriber.MayMissMessages() {
 		return false
 	}
-	return from == 0 || !s.All.All(&s.Subscriber, func(kind pubsub.Kind, name string) bool {
-		return name == tracking.Channel || pubsub.IsSentinelEvent(kind, name)
-	})
+	return from == 0 || !s.All.All(&s.Subscriber, isFedByNode)
+}
+
+// isFedByNode reports whether a subscription only gets what each node publishes by itself.
+func isFedByNode(kind pubsub.Kind, name string) bool {
+	return name == tracking.Channel || pubsub.IsSentinelEvent(kind, name)
 }
 
 // Protocol is part of pubsub.Client and tracking.Client.

@@ -176,7 +176,7 @@ func (g *proxyGroup) takeAnswer(p *proxy, at []pubsub.Stamp) {
 	p.waitsSince = time.Now()
 	if p == g.primary {
 		g.advance(at...)
-		g.subscriber.merger.reach(g.shard, at)
+		g.reach(at...)
 		g.endProbations()
 	} else if p.probation != nil && p.answered == p.probation.request {
 		// Ignore the log's stamp. The barrier covers the log, and a primary whose node restarted after that message
@@ -213,6 +213,7 @@ func (g *proxyGroup) deliver(m message) {
 	case len(m.matches) == 0:
 		if awaited, isFence := pubsub.DecodeFence(m.text); isFence && isNew {
 			g.subscriber.merger.fence(g.shard, m.stamp, awaited)
+			g.reach(m.stamp)
 		}
 	case !g.opened:
 		g.withheld = true
@@ -220,6 +221,14 @@ func (g *proxyGroup) deliver(m message) {
 		g.subscriber.push(g.shard, m)
 	}
 	g.advance(m.stamp)
+}
+
+// reach releases the messages of other shards that wait for the given stamps. A group that is not open may yet turn out
+// to have missed what precedes them.
+func (g *proxyGroup) reach(stamps ...pubsub.Stamp) {
+	if g.opened {
+		g.subscriber.merger.reach(g.shard, stamps...)
+	}
 }
 
 // advance records that no message up to the given stamps remains to be delivered.

@@ -160,7 +160,9 @@ func Open(ctx context.Context, shards Shards, about relay.Client, client Client,
 	}, shards: shards, about: about}
 	m.ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	m.merger = &merger{ctx: m.ctx, client: client, shards: shards, fail: m.fail, streams: map[shard.ID]*stream{}}
-	m.merger.setRefresh(ownShard, func() { m.merger.reach(ownShard, slices.Collect(maps.Values(client.Position()))) })
+	m.merger.setRefresh(ownShard, func() {
+		m.merger.reach(ownShard, slices.Collect(maps.Values(client.Position()))...)
+	})
 	defer context.AfterFunc(ctx, m.Close)()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -223,7 +225,7 @@ func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	m.ending = call
 	m.mu.Unlock()
 	m.changeAll(call)
-	m.merger.drain()
+	m.Drain()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ending = nil
@@ -244,7 +246,7 @@ func (m *Mirror) SyncHome() {
 			g.askPrimary([]byte(VerbPosition))
 		}
 	}
-	m.merger.drain()
+	m.Drain()
 }
 
 func (m *Mirror) changeAll(call [][]byte) {

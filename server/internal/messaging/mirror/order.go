@@ -100,7 +100,7 @@ func (m *merger) reserve(bytes int) bool {
 	return fits
 }
 
-// fence takes the next fence of a shard.
+// fence takes the next fence of a shard. The caller then passes its stamp to reach.
 func (m *merger) fence(from shard.ID, stamp pubsub.Stamp, awaited pubsub.Fence) {
 	if v := m.shards.View(); v != nil && awaited.Shard == v.Self {
 		awaited.Shard = ownShard
@@ -118,12 +118,10 @@ func (m *merger) fence(from shard.ID, stamp pubsub.Stamp, awaited pubsub.Fence) 
 			go m.watch()
 		}
 	}
-	s.received.advance(stamp)
-	m.release()
 }
 
 // reach notes that a stream has brought everything up to a position.
-func (m *merger) reach(from shard.ID, at []pubsub.Stamp) {
+func (m *merger) reach(from shard.ID, at ...pubsub.Stamp) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stream(from).received.advance(at...)
@@ -197,15 +195,19 @@ func (m *merger) check() (refreshes []func(), holds bool) {
 	return refreshes, m.watching
 }
 
-// drain waits until the client has been sent the messages that are held now.
-func (m *merger) drain() {
-	var newest []*heldFence
+// newestHeld returns the last held fence of each stream that has one.
+func (m *merger) newestHeld() (newest []*heldFence) {
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, s := range m.streams {
 		newest = append(newest, s.held[max(0, len(s.held)-1):]...)
 	}
-	m.mu.Unlock()
-	for _, h := range newest {
+	return newest
+}
+
+// Drain waits until the client has been sent the messages that are held now.
+func (m *Mirror) Drain() {
+	for _, h := range m.merger.newestHeld() {
 		await.Receive(m.ctx, h.passed)
 	}
 }
@@ -216,4 +218,5 @@ func (m *Mirror) Push(encoded []byte) { m.merger.push(ownShard, encoded) }
 // Fence takes the next fence of the client's own shard. Any goroutine may call it.
 func (m *Mirror) Fence(stamp pubsub.Stamp, awaited pubsub.Fence) {
 	m.merger.fence(ownShard, stamp, awaited)
+	m.merger.reach(ownShard, stamp)
 }

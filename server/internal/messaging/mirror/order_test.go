@@ -54,7 +54,7 @@ func TestFences(t *testing.T) {
 		s.Fence(fenceAt(1, 1).Stamp, fenceAt(2, 3))
 		s.hearHere("4")
 		s.want("", false)
-		s.merger.fence(3, fenceAt(3, 1).Stamp, pubsub.Fence{})
+		s.merger.reach(3, fenceAt(3, 1).Stamp)
 		s.want("2 4", false)
 	})
 	play(t, "the client came too late for the fence", gate.OrderedMessages, func(s *scene) {

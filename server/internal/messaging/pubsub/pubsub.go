@@ -196,6 +196,20 @@ func (s *Subscriptions) Any() bool {
 	return s.Count(Channels)+s.Count(Patterns)+s.Count(ShardChannels) > 0
 }
 
+// Only reports whether a condition holds for the subscriptions of all clients.
+func (s *Subscriptions) Only(holds func(kind Kind, name string) bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for kind := range kinds {
+		for name := range s.clients[kind] {
+			if !holds(kind, name) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // EachClient visits the clients that have a subscription. Nothing is published meanwhile, so visit must not wait.
 func (s *Subscriptions) EachClient(visit func(Client)) {
 	s.mu.Lock()
