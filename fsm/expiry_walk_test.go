@@ -170,7 +170,7 @@ func TestSweepGoesOn(t *testing.T) {
 		if err := errors.Join(err, it.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if got := m.env.expiry.Cursors()[0]; got.Compare(first) != 0 && left%20 == 0 {
+		if got := m.env.expiry.Cursors()[0]; got.Compare(first.Bound()) != 0 && left%20 == 0 {
 			t.Fatalf("with %d keys left, the next sweep begins at %+v, the first row is %+v", left, got, first)
 		}
 		if !m.ExpireDue(10) {

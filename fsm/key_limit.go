@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 
+	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 	"redoubt/internal/redis/resp"
@@ -15,7 +16,7 @@ import (
 // can be written while their copies fit into the size limit.
 const (
 	// KeyBytesMax limits the name of a new key.
-	KeyBytesMax = 1 << 20
+	KeyBytesMax = layout.KeyBytesMax
 	// nameCopies is roughly how many copies of its name a write may cause.
 	nameCopies = 16
 )

@@ -7,17 +7,22 @@ import (
 
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
+	"redoubt/internal/storage/engine"
 )
 
 // Target is the engine to which a Set is written.
 type Target struct {
-	Engine  layout.Getter // has the rows before the changes
+	Engine  engine.Reader // has the rows before the changes
 	Version uint32        // the cluster version, which decides the form of long rows
 }
 
 // WriteBatch adds the changes to a batch.
 func (s *Set) WriteBatch(b *pebble.Batch, to Target) error {
-	for order := range slices.Chunk(s.sorted(func() {}), preloadBatch) {
+	plan, err := s.plan(to, func() {})
+	if err != nil {
+		return err
+	}
+	for order := range slices.Chunk(plan.rows, preloadBatch) {
 		s.preload(order)
 		for _, at := range order {
 			if err := s.list.at(at.number).writeTo(b, to); err != nil {
@@ -26,11 +31,9 @@ func (s *Set) WriteBatch(b *pebble.Batch, to Target) error {
 		}
 	}
 	// Range deletions come last, because they also apply to rows that were written before in the same batch.
-	for _, d := range s.dropped {
-		for _, r := range d.ranges() {
-			if err := b.DeleteRange(r.From, r.To, nil); err != nil {
-				return err
-			}
+	for _, r := range plan.ranges {
+		if err := b.DeleteRange(r.From, r.To, nil); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -106,9 +109,12 @@ func (c *Change) parts(to Target) (int, error) {
 	if c.Space&layout.PageBit != 0 {
 		kindBefore = datatype.Page
 	}
-	bytes := int64(0)
-	if c.Stored.Collection == 0 && c.Stored.Bytes >= int64(layout.SplitThreshold(kindBefore, to.Version)) {
-		bytes = c.Stored.Bytes
+	bytes := c.Stored.Bytes - int64(len(c.Key)) // the name is in no part
+	if c.Stored.ExpireAt != 0 {
+		bytes -= int64(len(c.Key))
+	}
+	if c.Stored.Collection != 0 || bytes < int64(layout.SplitThreshold(kindBefore, to.Version)) {
+		bytes = 0
 	}
 	if layout.ShouldSplit(c.Row, to.Version) {
 		bytes = max(bytes, int64(layout.BytesInParts(c.Row, to.Version)))

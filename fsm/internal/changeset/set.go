@@ -187,7 +187,7 @@ func (s *Set) adopt(from *Change) {
 		c.Row = &c.ownRow
 		if len(from.Key) <= len(c.ownKey) {
 			c.Key = append(c.ownKey[:0], from.Key...)
-		} else {
+		} else if len(from.Key) <= layout.KeyBytesMax { // a longer one has an allocation of its own
 			c.Key = s.keys.Clone(from.Key)
 		}
 	}

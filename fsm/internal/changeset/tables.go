@@ -63,13 +63,17 @@ type ingester struct {
 // WriteTables writes the same changes as WriteBatch, and the rows of meta, as tables for Pebble to ingest. It returns
 // their paths.
 func (s *Set) WriteTables(dir TableDir, meta *pebble.Batch, to Target) ([]string, error) {
-	in := ingester{Dir: dir, to: to, dropped: s.droppedRanges()}
-	rows := s.sorted(in.steps.Take)
+	in := ingester{Dir: dir, to: to}
+	plan, err := s.plan(to, in.steps.Take)
+	if err != nil {
+		return nil, err
+	}
+	in.dropped = disjoint(plan.ranges)
 	for _, step := range []func() error{ // in the order of the engine's tables
-		func() error { return in.addParts(s) },
+		func() error { return in.addParts(s, plan.unnamed) },
 		func() error { return in.addBatch(meta) },
-		func() error { return in.addRows(s, rows) },
-		func() error { return in.addExpiries(s, rows) },
+		func() error { return in.addRows(s, plan.rows) },
+		func() error { return in.addExpiries(s, plan.rows) },
 		func() error { return in.dropBefore(nil) },
 		in.closeTable,
 	} {
@@ -83,7 +87,7 @@ func (s *Set) WriteTables(dir TableDir, meta *pebble.Batch, to Target) ([]string
 }
 
 // addParts adds the parts of long rows, and deletes the surplus parts of the previous rows.
-func (in *ingester) addParts(s *Set) error {
+func (in *ingester) addParts(s *Set, except []*Change) error {
 	type part struct {
 		key    []byte
 		of     *Change
@@ -92,6 +96,9 @@ func (in *ingester) addParts(s *Set) error {
 	var parts []part
 	for c := range s.Dirty {
 		in.steps.Take()
+		if slices.Contains(except, c) {
+			continue
+		}
 		count, err := c.parts(in.to)
 		if err != nil {
 			return err
@@ -201,12 +208,8 @@ func (in *ingester) addExpiries(s *Set, rows []engineOrder) error {
 	return nil
 }
 
-// droppedRanges returns the ranges that the set deletes, in their order and without overlaps.
-func (s *Set) droppedRanges() []layout.KeyRange {
-	var all []layout.KeyRange
-	for _, d := range s.dropped {
-		all = append(all, d.ranges()...)
-	}
+// disjoint sorts the ranges that a set deletes, and removes those that lie within others.
+func disjoint(all []layout.KeyRange) []layout.KeyRange {
 	slices.SortFunc(all, func(a, b layout.KeyRange) int { return bytes.Compare(a.From, b.From) })
 	out := all[:0]
 	for _, r := range all { // the pages of a collection are in the range of their space

@@ -128,7 +128,12 @@ func (v *view) identifyInEngine(c sample) (key []byte, info layout.RowInfo) {
 		}
 		info.Describe(c.space, len(key), &row, 0)
 		info.Bytes += missing
-		return bytes.Clone(key), info
+		key = bytes.Clone(key)
+		if len(key) > layout.KeyBytesMax { // the iterator would keep its copies of the name
+			v.err = errors.Join(v.err, v.rows.Close())
+			v.rows = nil
+		}
+		return key, info
 	}
 	v.err = v.rows.Error()
 	return nil, info

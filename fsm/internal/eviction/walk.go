@@ -64,6 +64,9 @@ func (s *search) nextWalked() (c sample, inScope, found bool) {
 			inScope = s.err == nil && s.includes(key) && (!s.prefixed || !layout.IsSystemKey(key))
 			s.walk.Next()
 			s.stepsLeft--
+			if len(key) > layout.KeyBytesMax { // the iterator would keep its copies of the name
+				s.err = errors.Join(s.err, s.closeWalk())
+			}
 			return c, inScope, s.err == nil
 		}
 		if s.walk == nil {
@@ -114,7 +117,7 @@ func (s *search) closeWalk() error {
 		return nil
 	}
 	if it.Valid() {
-		s.cursor.key = bytes.Clone(it.Key())
+		s.cursor.key = bytes.Clone(it.Key()[:min(len(it.Key()), layout.KeyBytesMax)]) // a prefix finds it again
 	} else {
 		s.cursor.nextDatabase()
 	}

@@ -120,7 +120,7 @@ func (b *Bounds) tighten(src *store.Store, db int, from origin, enough int64) (l
 	space := from.row.Space
 	first := layout.ExpiryRow{Space: space, At: math.MaxInt64}
 	err := eachStored(src, from.row, min(from.buffered, enough), func(row layout.ExpiryRow) bool {
-		first = row.Clone()
+		first = row.Bound()
 		return false
 	})
 	ks := &src.RLock().Keyspace

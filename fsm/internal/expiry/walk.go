@@ -79,7 +79,7 @@ func Walk(db engine.Reader, sets []*changeset.Set, space uint32, cursor *layout.
 			stale++
 		}
 		if !found && (live || !ok || stale > staleMax) {
-			found, *cursor = true, row.Clone()
+			found, *cursor = true, row.Bound()
 		}
 		if !ok || stale > staleMax || live && (row.At > until || !fn(row.At, row.Key)) {
 			break

@@ -41,6 +41,9 @@ const (
 	PositionEnd = uint64(SlotMask+1) << HashBits // greater than every position
 )
 
+// KeyBytesMax limits the name of a new key. Longer ones may be stored, and must be copied as rarely as possible.
+const KeyBytesMax = 1 << 20
+
 var errKey = errors.New("damaged key")
 
 // AppendSpace appends the prefix of the keys that a table has for one space.
@@ -52,6 +55,11 @@ func AppendSpace(dst []byte, table byte, space uint32) []byte {
 func AppendRowKey(dst []byte, space uint32, position uint64, key []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(AppendSpace(dst, TableRow, space), position)
 	return append(dst, key...)
+}
+
+// RowsAt returns the range of the rows that have a position. There is rarely more than one.
+func RowsAt(space uint32, position uint64) KeyRange {
+	return KeyRange{AppendRowKey(nil, space, position, nil), AppendRowKey(nil, space, position+1, nil)}
 }
 
 // AppendEntryKey appends the key of a row or, if space has PageBit, of a page.
@@ -153,9 +161,9 @@ func (r ExpiryRow) Compare(o ExpiryRow) int {
 	return bytes.Compare(r.Key, o.Key)
 }
 
-// Clone returns a copy that does not share the key.
-func (r ExpiryRow) Clone() ExpiryRow {
-	r.Key = bytes.Clone(r.Key)
+// Bound returns a place in the table that is not after r. It keeps no key, which may be long.
+func (r ExpiryRow) Bound() ExpiryRow {
+	r.Key = nil
 	return r
 }
 

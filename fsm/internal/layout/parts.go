@@ -117,6 +117,11 @@ func Part(r *datatype.Row, key []byte, number int, version uint32) (header, valu
 // KeyRange is a range of engine keys that includes From and excludes To.
 type KeyRange struct{ From, To []byte }
 
+// IterOptions returns the options of an iterator over the range.
+func (r KeyRange) IterOptions() *pebble.IterOptions {
+	return &pebble.IterOptions{LowerBound: r.From, UpperBound: r.To}
+}
+
 // WithParts returns a range of rows, and the range of their parts.
 func (r KeyRange) WithParts() []KeyRange {
 	return []KeyRange{r, {append([]byte{TablePart}, r.From...), append([]byte{TablePart}, r.To...)}}

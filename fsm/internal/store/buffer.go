@@ -366,7 +366,7 @@ func (w *engineWriter) commit(b *buffer, urgent bool) (err error) {
 }
 
 func (w *engineWriter) target(b *buffer) changeset.Target {
-	return changeset.Target{Engine: w.db, Version: b.state.Keyspace.Settings.Version}
+	return changeset.Target{Engine: engine.NewReader(w.db), Version: b.state.Keyspace.Settings.Version}
 }
 
 func (w *engineWriter) commitBatch(b *buffer) error {

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
@@ -332,11 +330,7 @@ func (r *Reader) seekLong(space uint32, hash uint64, key []byte) (stored []byte,
 	if r.store.onLongRow != nil {
 		r.store.onLongRow(len(key))
 	}
-	position := layout.KeyPosition(key, hash)
-	it, err := r.Engine().NewIter(&pebble.IterOptions{
-		LowerBound: layout.AppendRowKey(nil, space, position, nil),
-		UpperBound: layout.AppendRowKey(nil, space, position+1, nil),
-	})
+	it, err := r.Engine().NewIter(layout.RowsAt(space, layout.KeyPosition(key, hash)).IterOptions())
 	if err != nil {
 		return nil, false, err
 	}

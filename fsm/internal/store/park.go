@@ -153,7 +153,7 @@ type absentRow struct {
 }
 
 func (r *Reader) noteAbsent(n *cache.Name) {
-	if r.absent != nil && len(r.absent) < absentMax {
+	if r.absent != nil && len(r.absent) < absentMax && len(n.Key) <= layout.KeyBytesMax {
 		r.absent[absentRow{n.Space, string(n.Key)}] = r.state.Applied.Index
 	}
 }

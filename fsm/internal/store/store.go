@@ -91,9 +91,9 @@ type Store struct {
 	journals     []*Journal
 	active, full atomic.Pointer[buffer] // full is nil unless a buffer is being written
 
-	growth       atomic.Int64 // see TakeGrowth
-	writingSoon  atomic.Bool
-	infosDamaged atomic.Bool // WarmInfos has found a damaged row and does not try again
+	growth      atomic.Int64 // see TakeGrowth
+	writingSoon atomic.Bool
+	noInfoScan  atomic.Bool // WarmInfos must not run: the engine has a damaged row or a long name
 }
 
 // Open opens the state in a directory, or creates it.
@@ -138,6 +138,7 @@ func Open(o Options) (_ *Store, err error) {
 		bufferBytes: cmp.Or(o.BufferBytes, defaultBufferBytes),
 		ingestBytes: o.Sizes.Ingest,
 	}
+	s.noInfoScan.Store(hasLongName(s.db))
 	s.garbage.sizeMax = compactedMax
 	s.garbage.disabled = o.NoCompactions
 	s.closing, s.beginClose = context.WithCancel(context.Background())

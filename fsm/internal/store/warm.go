@@ -59,6 +59,8 @@ func (s *Store) warm(from []byte, limit int64) (next []byte) {
 	for i := range rows {
 		n, row := &rows[i].Name, rows[i].row
 		switch {
+		case n.Key == nil:
+			s.cache.MarkIncomplete()
 		case slices.ContainsFunc(buffers, func(b *changeset.Set) bool { return b.Find(n.Space, n.Hash, n.Key) != nil }):
 			// The row was cached when it was published.
 		case r.hasChanged(n): // not for certain, so the row must not be skipped
@@ -77,7 +79,8 @@ func (s *Store) warm(from []byte, limit int64) (next []byte) {
 }
 
 // readRows returns about limit bytes of rows from an engine key on, and the key to continue from, or nil. A row has
-// Kind 0 if it is too large for the cache, if it is damaged, or if its parts are being replaced or dropped.
+// Kind 0 if it is too large for the cache, if it is damaged, or if its parts are being replaced or dropped. A row with
+// a long name is zero.
 func (s *Store) readRows(from []byte, limit int64) (rows []namedRow, next []byte, _ error) {
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: []byte{layout.TableRow + 1}})
 	if err != nil {
@@ -86,6 +89,10 @@ func (s *Store) readRows(from []byte, limit int64) (rows []namedRow, next []byte
 	defer it.Close() // can only fail with the error that Error returns
 	var copies cache.Arena
 	for ok := it.First(); ok; ok = it.Next() {
+		if len(it.Key()) > layout.RowPrefix+layout.KeyBytesMax {
+			rows = append(rows, namedRow{})
+			continue
+		}
 		if limit <= 0 {
 			return rows, bytes.Clone(it.Key()), nil
 		}
@@ -116,20 +123,29 @@ func (s *Store) readRows(from []byte, limit int64) (rows []namedRow, next []byte
 // WarmInfos loads the infos of all rows if the rows themselves do not fit into the cache. It returns immediately if
 // there is nothing to do, so it can be called periodically. Only one goroutine may call it.
 func (s *Store) WarmInfos(pace func(bytes int64)) {
-	if s.infosDamaged.Load() || s.Enter() != nil {
+	if s.noInfoScan.Load() || s.Enter() != nil {
 		return
 	}
 	defer s.Leave()
 	for scan := s.beginInfoScan(); scan != nil; scheduling.Yield() {
 		scan.writes = s.Writes()
 		if !scan.read(s.db, s.infos, pace) {
-			s.infosDamaged.Store(true)
+			s.noInfoScan.Store(true)
 			return
 		}
 		if !s.addInfos(scan) {
 			return
 		}
 	}
+}
+
+// hasLongName reports whether a table ends with a long name, as it does unless the name compresses well. A scan takes
+// four copies of such a name, which a small node needs for its compactions and clients.
+func hasLongName(db *pebble.DB) bool {
+	levels, _ := db.SSTables() // only reading their properties can fail
+	return slices.ContainsFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool {
+		return len(t.Largest.UserKey) > layout.ExpiryPrefix+layout.KeyBytesMax
+	})
 }
 
 // infoScan reads the infos of all rows from the engine, one batch at a time and without a lock.

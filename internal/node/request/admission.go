@@ -29,7 +29,7 @@ type admission struct {
 	closing  context.Context
 
 	allowanceMax int64
-	nameMax      int64 // see longestWritableName
+	nameMemory   int64 // see the function
 	budgets      [limitCount]maxmemory.Budget
 }
 

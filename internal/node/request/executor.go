@@ -124,7 +124,7 @@ func NewExecutor(c Config) *Executor {
 		closing:  w.Closing,
 
 		allowanceMax: cmp.Or(c.AllowanceMax, math.MaxInt64),
-		nameMax:      longestWritableName(),
+		nameMemory:   nameMemory(),
 	}
 	r := &reader{
 		group:       c.Group,

@@ -17,14 +17,14 @@ import (
 // The state machine rolls back a unit that exceeds the size limit, but only after every node has logged it and built
 // changes of that size. A unit whose arguments alone exceed the limit is therefore rejected before it is logged.
 
-// nameMemory is the memory that each byte of a key's name may take until Pebble has flushed and compacted a write of
-// it. Only keys from before gate.ShortKeys are long enough for that to matter.
-const nameMemory = 40
+// The memory that each byte of a key's name may take until Pebble has flushed and compacted a write or a deletion of
+// it. With less, the node would end, and again whenever it replayed the entry. Only keys from before gate.ShortKeys are
+// long enough for that to matter.
+const writtenNameMemory, deletedNameMemory = 40, 12
 
-// longestWritableName returns the longest name that this node has the memory to write or delete. A longer one would end
-// it, and again whenever it replayed the entry.
-func longestWritableName() int64 {
-	return max(cmp.Or(memory.Usable(), math.MaxInt64)/nameMemory, fsm.KeyBytesMax)
+// nameMemory returns the memory that this node has for the copies of a name.
+func nameMemory() int64 {
+	return max(cmp.Or(memory.Usable(), math.MaxInt64), writtenNameMemory*fsm.KeyBytesMax)
 }
 
 // mayBeOversized is a quick test that is false if no unit among calls can exceed a limit with its arguments.
@@ -33,7 +33,7 @@ func (a *admission) mayBeOversized(calls []fsm.Call) bool {
 	for i := range calls {
 		bytes += sortedCopies*argBytes(&calls[i]) + int64(len(calls[i].Args))*fsm.RowOverhead
 	}
-	return bytes > min(fsm.SizeLimit(0), a.nameMax)
+	return bytes > min(fsm.SizeLimit(0), a.nameMemory/writtenNameMemory)
 }
 
 // sortedCopies is how often a sorted set stores a member: by name and by score.
@@ -73,25 +73,39 @@ func (a *admission) storedBytes(unit []fsm.Call) (bytes int64) {
 	return bytes + int64(len(slices.Compact(keys)))*fsm.RowOverhead
 }
 
-// longestName returns the length of the longest key in the writes of a unit.
-func (a *admission) longestName(unit []fsm.Call) (longest int64) {
+// onlyDeletes reports whether a command either deletes one of its keys or leaves it alone. That writes no name.
+func onlyDeletes(spec *command.Spec, key command.Key) bool {
+	return key.Flags&command.KeyRM != 0 ||
+		key.Index == 1 && slices.Contains([]string{"GETDEL", "DELEX", "RENAME", "RENAMENX"}, spec.Name)
+}
+
+// nameError returns the error for a unit that writes or deletes a name for which the node lacks memory, or else the
+// zero reply.
+func (a *admission) nameError(unit []fsm.Call) resp.Reply {
 	for i := range unit {
 		if unit[i].Read {
 			continue
 		}
 		spec, args := a.table.Find(unit[i].Args).Unwrap(unit[i].Args)
 		for _, key := range spec.CallKeys(args) {
-			longest = max(longest, int64(len(args[key.Index])))
+			switch size := int64(len(args[key.Index])); {
+			case size*writtenNameMemory > a.nameMemory && !onlyDeletes(spec, key):
+				return resp.NewError(fmt.Sprintf("ERR the name of a new key may have at most %d bytes, and a stored "+
+					"one of over %d can only be read, renamed or deleted", fsm.KeyBytesMax,
+					a.nameMemory/writtenNameMemory))
+			case size*deletedNameMemory > a.nameMemory:
+				return resp.NewError(fmt.Sprintf("ERR to rename or delete a key whose name has %d bytes, give each "+
+					"node %d MB of memory", size, size*deletedNameMemory>>20+1))
+			}
 		}
 	}
-	return longest
+	return resp.Reply{}
 }
 
 // sizeError returns the error for a unit that is too large, or else the zero reply.
 func (a *admission) sizeError(unit []fsm.Call) resp.Reply {
-	if name := a.longestName(unit); name > a.nameMax {
-		return resp.NewError(fmt.Sprintf("ERR the name of a new key may have at most %d bytes. To change or delete a "+
-			"stored one of %d bytes, give each node %d MB of memory", fsm.KeyBytesMax, name, name*nameMemory>>20+1))
+	if refusal := a.nameError(unit); refusal.IsError() {
+		return refusal
 	}
 	if limit := fsm.SizeLimit(a.settings().UnitMB); a.storedBytes(unit) > limit {
 		return fsm.ErrUnitBytes(limit)

@@ -57,17 +57,28 @@ func TestOversizedWritesAreNotLogged(t *testing.T) {
 	n.expect("6 7 ", "INCRBY before 0", "INCRBY after 0")
 }
 
-func TestNamesBeyondTheMemoryAreNotLogged(t *testing.T) {
+func TestNamesBeyondTheMemoryAreRefused(t *testing.T) {
 	n := newFakeNode(t, 0)
-	n.admission.nameMax = 2 << 20
-	for size, want := range map[int]string{2 << 20: "", 3 << 20: "give each node 121 MB of memory"} {
-		req := clientRequest(n, "INCR key")
-		req.Calls[0].Args[1] = make([]byte, size)
-		before := n.logged["INCR"]
-		n.must(req)
-		isLogged := n.logged["INCR"] > before
-		if isLogged != (want == "") || !strings.Contains(req.Replies[0].Text, want) {
-			t.Errorf("a name of %d bytes gets %q; logged: %v", size, req.Replies[0].Text, isLogged)
+	n.admission.nameMemory = 80 << 20
+	for _, c := range []struct {
+		line    string
+		size    int
+		refusal string
+	}{
+		{"INCR key", 2 << 20, ""},
+		{"INCR key", 3 << 20, "over 2097152 can only be read, renamed or deleted"},
+		{"DEL key", 6 << 20, ""},
+		{"RENAME key short", 6 << 20, ""},
+		{"DEL key", 7 << 20, "give each node 85 MB of memory"},
+	} {
+		req := clientRequest(n, c.line)
+		req.Calls[0].Args[1] = make([]byte, c.size)
+		got := ""
+		if refusals := n.admission.refuseOversized(req, req.Calls, nil); refusals != nil {
+			got = refusals[0].Text
+		}
+		if (got == "") != (c.refusal == "") || !strings.Contains(got, c.refusal) {
+			t.Errorf("%s with a name of %d bytes gets %q", c.line, c.size, got)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/internal/system/memory"
 	"redoubt/internal/system/scheduling"
 )
 
@@ -44,10 +45,22 @@ func (fs tables) Create(name string, category vfs.DiskWriteCategory) (vfs.File, 
 // Open implements vfs.FS. Compactions and long scans open a table again to read it from end to end.
 func (fs tables) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	f, err := fs.FS.Open(name, options...)
-	if err != nil || !strings.HasSuffix(name, suffix) || !slices.Contains(options, vfs.SequentialReadsOption) {
+	if err != nil || !strings.HasSuffix(name, suffix) {
 		return f, err
 	}
-	return &reader{File: f, buffer: buffers.Get().(*[bufferBytes]byte)}, nil
+	if !slices.Contains(options, vfs.SequentialReadsOption) {
+		return blocks{f}, nil
+	}
+	return &reader{File: blocks{f}, buffer: buffers.Get().(*[bufferBytes]byte)}, nil
+}
+
+// blocks makes room for the copies of a huge block. Each iterator that passes a long key allocates it three times,
+// faster than the collector frees the copies of the last one, and only the file system sees all iterators.
+type blocks struct{ vfs.File }
+
+func (b blocks) ReadAt(p []byte, at int64) (int, error) {
+	memory.MakeRoom(len(p))
+	return b.File.ReadAt(p, at)
 }
 
 // writer collects what is written until its buffer is full or has to be synced. As with any file of
