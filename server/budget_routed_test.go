@@ -33,7 +33,7 @@ func startRouting(t *testing.T, valueMax int64) (one, two *linkedShard) {
 // refused if it exceeds what one client may have.
 func TestRoutedRepliesStayWithinTheBudget(t *testing.T) {
 	tier.E2E(t)
-	const refusal = "larger than maxmemory-clients"
+	const refusal = "larger than maxmemory-clients allows for one client (16 MB)"
 	one, two := startRouting(t, 8<<20)
 	value := resp.NewBulk(make([]byte, 1<<20))
 	one.engine.answerWith(func(args [][]byte) resp.Reply {

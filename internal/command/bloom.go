@@ -163,6 +163,11 @@ var (
 	errBloomData     = resp.NewError("ERR received bad data")
 )
 
+func withBloomLimits(tx *fsm.Txn, failure resp.Reply) resp.Reply {
+	return withLimit(tx, failure, "a filter has at most %d GB in %d sub-filters",
+		bloomtype.BytesMax>>30, bloomtype.PartsMax)
+}
+
 // lookupBloom returns the filter at a key, or nil.
 func lookupBloom(tx *fsm.Txn, key []byte) (*bloomtype.Filter, resp.Reply) {
 	switch row := tx.LookupHeader(key); {
@@ -207,7 +212,7 @@ func (o *bloomOptions) create(tx *fsm.Txn, key []byte) (*bloomtype.Filter, resp.
 	scales := !o.nonScaling && o.expansion != 0
 	h, ok := bloomtype.NewHeader(uint64(o.capacity), min(o.errorRate, bloomErrorRateMax), uint32(o.expansion), scales)
 	if !ok {
-		return nil, errBloomTooLarge
+		return nil, withBloomLimits(tx, errBloomTooLarge)
 	}
 	return bloomtype.New(fsm.StoreOf(tx), key, h), resp.Reply{}
 }
@@ -304,7 +309,7 @@ func addToBloom(tx *fsm.Txn, args [][]byte, o *bloomOptions, items [][]byte, ans
 			repeated = append(repeated, item)
 		}
 		if err != nil {
-			answer(errBloomNoGrowth)
+			answer(withBloomLimits(tx, errBloomNoGrowth))
 		} else {
 			answer(resp.NewBool(added))
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
 )
 
@@ -109,3 +111,11 @@ func Unknown(args [][]byte) resp.Reply {
 }
 
 func clip(b []byte, n int) []byte { return b[:min(len(b), n)] }
+
+// withLimit names the limit that has caused an error. Entries from before gate.NamedLimits keep their results.
+func withLimit(tx *fsm.Txn, failure resp.Reply, format string, args ...any) resp.Reply {
+	if tx.Version() >= gate.NamedLimits {
+		failure.Text += " (" + fmt.Sprintf(format, args...) + ")"
+	}
+	return failure
+}

@@ -429,6 +429,10 @@ func cmdHIncrByFloat(tx *fsm.Txn, args [][]byte) resp.Reply {
 // bound since it sends them one by one; here all of them are in memory.
 const randomRepeatsMax = 1 << 20
 
+func repeatsError(tx *fsm.Txn) resp.Reply {
+	return withLimit(tx, errRange, "at most %d elements with repetitions", randomRepeatsMax)
+}
+
 func cmdHRandField(tx *fsm.Txn, args [][]byte) resp.Reply {
 	count, bad := parseRandomCount(args, "WITHVALUES")
 	if bad.IsError() {
@@ -506,7 +510,7 @@ func pickRanks(tx *fsm.Txn, n, count int64) (ranks []int64, total int64, bad res
 	case n == 0 || count == 0:
 		return []int64{}, 0, bad
 	case count < -randomRepeatsMax:
-		return nil, 0, errRange
+		return nil, 0, repeatsError(tx)
 	case count >= n:
 		return nil, n, bad
 	case count > 0:

@@ -239,7 +239,7 @@ func TestJSONLimits(t *testing.T) {
 		"JSON.SET new $ " + text(512<<10+1) + tooLarge +
 		`JSON.STRAPPEND large "x"` + tooLarge +
 		"JSON.MSET new $ 1 wide $[*] " + text(100) + tooLarge +
-		"JSON.DEL deep $..*..*..*..*..*.a => -ERR the path takes too much work on this document")
+		"JSON.DEL deep $..*..*..*..*..*.a => -ERR the path takes too much work on this document (more than 1049592 steps)")
 	for _, line := range []string{
 		"JSON.GET large $ . $[?(@)] $[?(@!=1)]", "JSON.GET wide NEWLINE " + text(100), "JSON.GET deep $..*..*..*",
 		"JSON.RESP wide",

@@ -171,7 +171,7 @@ func (t *versionTable) once(tx *fsm.Txn, args [][]byte) resp.Reply {
 	session, sequence := call.session, call.sequence
 	done := session.Find(sequence)
 	if done == nil && sequence <= session.Floor {
-		return errSequenceOld
+		return withLimit(tx, errSequenceOld, "at most %d calls may be in flight", fsm.SessionWindow)
 	}
 	if done == nil && isFenced(tx) {
 		tx.CutOff(ErrFenced)

@@ -10,7 +10,8 @@ import (
 )
 
 const noSession = "-NOSESSION There is no such session: it was never opened, was closed, or has expired; nothing was executed"
-const oldSequence = "-OLDSEQUENCE This sequence number was acknowledged, or is too far below the highest one; nothing was executed now"
+const oldSequence = "-OLDSEQUENCE This sequence number was acknowledged, or is too far below the highest one; " +
+	"nothing was executed now (at most 128 calls may be in flight)"
 
 func TestOnce(t *testing.T) {
 	m := newMachine(t)

@@ -90,7 +90,7 @@ func TestIndexDefinitions(t *testing.T) {
 		FT.CREATE j SCHEMA a TAG a TEXT => -Duplicate field in schema - a
 		FT.CREATE j TEMPORARY 9 SCHEMA a TAG => -ERR TEMPORARY is not supported
 		FT.CREATE j SCHEMA a GEOSHAPE => -ERR GEOSHAPE is not supported
-		FT.CREATE j SCHEMA a VECTOR FLAT 2 DIM 32769 => -Bad arguments for DIM: Value is outside acceptable bounds
+		FT.CREATE j SCHEMA a VECTOR FLAT 2 DIM 0 => -Bad arguments for DIM: Value is outside acceptable bounds
 		FT.ALTER i SCHEMA ADD price TAG => -Duplicate field in schema - price
 		FT.CREATE j SKIPINITIALSCAN SCHEMA name TEXT => +OK
 		FT.ALIASADD a i => +OK

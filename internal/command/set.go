@@ -511,7 +511,7 @@ func randomSetMembers(tx *fsm.Txn, s *fsm.SetValue, count int64) resp.Reply {
 	case n == 0 || count == 0:
 		return resp.NewArray([]resp.Reply{})
 	case count < -randomRepeatsMax:
-		return errRange
+		return repeatsError(tx)
 	case count < 0:
 		return repeatedMembers(tx, s, -count)
 	case count >= n && tx.CanWrite(): // allMembers looks the key up again, which scripts would pay for

@@ -146,13 +146,13 @@ func cmdGetSuggestions(tx *fsm.Txn, args [][]byte) resp.Reply {
 	d := lookupDictionary(tx, args[1])
 	switch {
 	case len(args[2]) > suggestPrefixBytesMax:
-		return resp.NewError("Invalid query length")
+		return withLimit(tx, resp.NewError("Invalid query length"), "at most %d bytes", suggestPrefixBytesMax)
 	case bad.IsError():
 		return bad
 	case d == nil:
 		return errWrongType
 	case utf8.RuneCount(args[2]) > suggestPrefixRunesMax:
-		return resp.NewError("Invalid query")
+		return withLimit(tx, resp.NewError("Invalid query"), "at most %d characters", suggestPrefixRunesMax)
 	}
 	list := tx.NewList()
 	found := d.Complete(suggesttype.TextOf(args[2]), o.fuzzy, o.count)

@@ -111,7 +111,7 @@ func TestRandomElements(t *testing.T) {
 			}
 		}
 	}
-	m.expect("ZRANDMEMBER z -2000000", "-"+errRange.Text)
+	m.expect("ZRANDMEMBER z -2000000", "-"+errRange.Text+" (at most 1048576 elements with repetitions)")
 }
 
 // TestLongMembersInDrafts builds sorted sets outside the log, where the pages of long members cannot be read back. The

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype/jsonpath"
 	"redoubt/internal/search/aggregate"
 	"redoubt/internal/search/args"
@@ -55,6 +56,7 @@ func (q *request) newLoader(db index.Database, parsed *query.Query) *loader {
 	run := beginRun(db)
 	s := q.index.Search(parsed, q.scorer.Stretched(q.stretch))
 	env := &aggregate.Env{Meter: db, Memory: s.Memory(), Rand: db.Rand, ZeroDivisorGivesNaN: !q.isCurrent()}
+	env.NamesLimits = db.Version() >= gate.NamedLimits
 	if q.isCurrent() {
 		env.CostBatch = costBatch
 	}

@@ -306,8 +306,8 @@ const (
 	// ShortKeys limits the names of new keys to 1 MB, and rejects writes to stored keys with far longer names.
 	ShortKeys = Next
 
-	// NamedLimits states the limit in the errors for too much work and too much padding, and rejects a suggestion
-	// that is too long instead of ignoring it.
+	// NamedLimits states the limit in the errors that exceeding one causes, and rejects a suggestion that is too long
+	// instead of ignoring it.
 	NamedLimits = Next
 
 	// ScriptReplies ends a script whose reply exceeds its limit of memory, before all of it has been built.

@@ -2,6 +2,7 @@ package jsonpath
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -25,6 +26,9 @@ var (
 	root       = &Path{text: "$"}
 	legacyRoot = &Path{text: "$", legacy: true}
 )
+
+// IsLimit reports whether Parse has refused a path for its size rather than its syntax.
+func IsLimit(err error) bool { return errors.Is(err, errLength) || errors.Is(err, errNesting) }
 
 // IsLegacy reports whether the text of a path has the old syntax, in which $a is the name of a member.
 func IsLegacy(text []byte) bool {

@@ -3,6 +3,7 @@ package jsonpath
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -119,7 +120,8 @@ func TestLimitsOfWalks(t *testing.T) {
 	} {
 		var m meter
 		matches, err := NewWalker(&m, []byte(c.doc)).Find(mustParse(t, c.path))
-		if err != c.want || (len(matches) == 0) != (err != nil) || m.units > unitsBase+unitsPerByte*int64(len(c.doc)) {
+		if !errors.Is(err, c.want) || (len(matches) == 0) != (err != nil) ||
+			m.units > unitsBase+unitsPerByte*int64(len(c.doc)) {
 			t.Errorf("%.60s: %d matches at a cost of %d, error %v, want %v", c.path, len(matches), m.units, err, c.want)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+
+	"redoubt/internal/cluster/gate"
 )
 
 // Meter counts the cost of a call, in units of about 100 ns, and knows its cluster version.
@@ -121,12 +123,19 @@ func (w *Walker) settle() error {
 func (w *Walker) spend(work int64) bool {
 	w.work += workPerValue + work
 	if w.work > w.workMax && w.err == nil {
-		w.err = errWork
+		w.err = w.workError()
 	}
 	if w.work > (w.charged+unitsUnchargedMax)*workPerUnit {
 		return w.settle() == nil
 	}
 	return w.err == nil
+}
+
+func (w *Walker) workError() error {
+	if w.meter.Version() < gate.NamedLimits {
+		return errWork
+	}
+	return fmt.Errorf("%w (more than %d steps)", errWork, w.workMax/workPerUnit)
 }
 
 // children is Match.Children with indexes, and counts its work. It has a loop of its own, because an iterator inside an

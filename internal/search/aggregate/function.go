@@ -165,7 +165,12 @@ func (e *Env) expand(pattern string, verb func(c byte) (s string, ok bool)) Valu
 		if !ok && rest != "" {
 			s, ok = verb(rest[0])
 		}
-		if !ok || out.Len()+len(s) > textBytesMax {
+		tooLong := out.Len()+len(s) > textBytesMax
+		if tooLong && e.NamesLimits {
+			e.Fail(args.Errorf("ERR the result of a function may have up to %d bytes", textBytesMax))
+			return null
+		}
+		if !ok || tooLong {
 			e.Fail(args.Errorf("Bad format, too few arguments or too long a result near '%%%s'", rest))
 			return null
 		}

@@ -23,6 +23,8 @@ type Env struct {
 	Total int64
 	// ZeroDivisorGivesNaN is set before gate.SearchLanguage.
 	ZeroDivisorGivesNaN bool
+	// NamesLimits is set from gate.NamedLimits on.
+	NamesLimits bool
 	// CostBatch is the cost that AddCost accumulates before charging the Meter. A Meter call takes as long as running a
 	// step on one row.
 	CostBatch int64

@@ -1,9 +1,12 @@
 package schema
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/datatype/jsonpath"
 	"redoubt/internal/search/args"
 	"redoubt/internal/search/vector"
 )
@@ -67,7 +70,9 @@ func (s *Schema) parseField(r *args.Reader) {
 	f := &Field{Number: len(s.Fields), Weight: 1, schema: s}
 	f.Name = r.Next()
 	place, err := s.PlaceOf(f.Name)
-	if err != nil {
+	if jsonpath.IsLimit(err) && s.Version >= gate.NamedLimits {
+		r.Fail(args.Error(err.Error()))
+	} else if err != nil {
 		r.Fail(args.Errorf("Invalid JSONPath '%s'", f.Name))
 	}
 	f.Place = place
@@ -124,7 +129,8 @@ func (f *Field) parseOption(r *args.Reader) bool {
 		f.NoStem = true
 	case isText && r.Take("WEIGHT"):
 		f.Weight = r.Float()
-		if f.Weight < 0 || f.Weight > weightMax {
+		f.checkLimit(r, f.Weight, weightMax)
+		if f.Weight < 0 {
 			r.Bad("Value is outside acceptable bounds")
 		}
 	case isText && r.Take("PHONETIC"):
@@ -175,6 +181,17 @@ func (f *Field) parseVector(r *args.Reader) {
 		f.Algorithm, missing))
 }
 
+// checkLimit fails if the value of an option is too high.
+func (f *Field) checkLimit(r *args.Reader, value float64, limit int) {
+	switch {
+	case value <= float64(limit):
+	case f.schema.Version >= gate.NamedLimits:
+		r.Bad(fmt.Sprintf("Value is outside acceptable bounds (at most %d)", limit))
+	default:
+		r.Bad("Value is outside acceptable bounds")
+	}
+}
+
 func (f *Field) parseVectorOption(r *args.Reader) {
 	switch option, graph := r.Option(), f.Algorithm == HNSW; {
 	case option == "TYPE":
@@ -190,7 +207,9 @@ func (f *Field) parseVectorOption(r *args.Reader) {
 		}
 		r.Next()
 	case option == "DIM":
-		f.Space.Dimensions = int(r.Int(1, vector.DimensionsMax))
+		dimensions := r.Int(1, math.MaxInt64)
+		f.checkLimit(r, float64(dimensions), vector.DimensionsMax)
+		f.Space.Dimensions = int(min(dimensions, vector.DimensionsMax))
 	case option == "INITIAL_CAP", option == "BLOCK_SIZE":
 		r.Int(0, math.MaxInt64)
 	case graph && option == "M":

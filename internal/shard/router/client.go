@@ -57,6 +57,8 @@ type Host interface {
 	HasLeft() bool
 	// Reserve charges buffered reply bytes to the client, and reports whether they fit its budget.
 	Reserve(bytes int64) bool
+	// ReserveMax returns the size of that budget.
+	ReserveMax() int64
 	// Abandoned reports whether the client has disconnected, in which case a delayed call is not executed.
 	Abandoned() bool
 	// Invalidate tells the client that tracked keys have changed; nil stands for all keys. Any goroutine may call it.

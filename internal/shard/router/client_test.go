@@ -86,6 +86,8 @@ func (h stageHost) Reserve(bytes int64) bool {
 	return h.room >= 0
 }
 
+func (stageHost) ReserveMax() int64 { return 16 << 20 }
+
 func (h stageHost) Visitor() Visit {
 	return func(_ context.Context, to shard.ID) (net.Conn, int64, error) {
 		if h.unreachable {
@@ -327,13 +329,15 @@ func TestScriptCannotHaveItselfRepeated(t *testing.T) {
 	}
 }
 
+const noRoom = "ERR the reply is larger than maxmemory-clients allows for one client (16 MB)"
+
 func TestKeptRepliesAreCharged(t *testing.T) {
 	for _, size := range []int{4 * freeBytes, 2 * resp.PartBytes} {
 		value := strings.Repeat("x", size)
 		s := newStage(t, func(shard.ID, string) string { return encoded(resp.BulkArray([]string{value})) })
 		mget := s.calls("MGET a b")[0]
 		s.room = int64(size) * 3 / 2
-		if got := s.Do(mget); got.Text != errNoRoom.Text {
+		if got := s.Do(mget); got.Text != noRoom {
 			t.Errorf("values of %d bytes without room: %.80q", size, encoded(got))
 		}
 		s.room = int64(size) * 5 / 2
@@ -341,7 +345,7 @@ func TestKeptRepliesAreCharged(t *testing.T) {
 			t.Errorf("values of %d bytes with room: %.80q", size, got)
 		}
 		local := resp.ArrayOf(resp.Nil, resp.NewBulk([]byte(value)))
-		if got := s.keepValues(local); got.Text != errNoRoom.Text {
+		if got := s.keepValues(local); got.Text != noRoom {
 			t.Errorf("a local value of %d bytes without room: %.80q", size, encoded(got))
 		}
 	}
@@ -353,7 +357,7 @@ func TestWriteWithoutRoomForItsReplyIsUncertain(t *testing.T) {
 	s := newStage(t, func(shard.ID, string) string { return encoded(value) })
 	s.room = 0
 	calls := s.calls("LPOP a", "GET a", "EVAL script 1 a")
-	want := []resp.Reply{errNoRoomAfterWrite, errNoRoom, errNoRoomAfterWrite}
+	want := []resp.Reply{s.noRoom(true), s.noRoom(false), s.noRoom(true)}
 	s.Run(calls, func(i int, reply *resp.Reply) {
 		if got := s.Gather(calls[i], *reply); got.Text != want[i].Text {
 			t.Errorf("%s: %q, want %q", calls[i].Args, got.Text, want[i].Text)

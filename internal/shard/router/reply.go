@@ -2,6 +2,7 @@ package router
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"redoubt/internal/cluster/nodeinfo"
@@ -16,13 +17,17 @@ import (
 // acknowledgement.
 const freeBytes = 256
 
-var (
-	errNoRoom           = resp.NewError("ERR the reply is larger than maxmemory-clients allows")
-	errNoRoomAfterWrite = resp.NewFailure(resp.CauseUncertain,
-		"UNCERTAIN the reply to the write is larger than maxmemory-clients allows")
-	// errRefused ends the reading of a stream for which Host.Reserve has no room.
-	errRefused = errors.New("no room")
-)
+// errRefused ends the reading of a stream for which Host.Reserve has no room.
+var errRefused = errors.New("no room")
+
+// noRoom returns the error for a reply that exceeds the client's budget.
+func (c *Client) noRoom(writes bool) resp.Reply {
+	excess := fmt.Sprintf("is larger than maxmemory-clients allows for one client (%d MB)", c.host.ReserveMax()>>20)
+	if writes {
+		return resp.NewFailure(resp.CauseUncertain, "UNCERTAIN the reply to the write "+excess)
+	}
+	return resp.NewError("ERR the reply " + excess)
+}
 
 // keep buffers a remote reply completely, so that the next one can be read. Local replies are returned unchanged.
 // writes says whether the call may have had side effects.
@@ -36,10 +41,8 @@ func (c *Client) keep(reply resp.Reply, writes bool) resp.Reply {
 		return resp.NewEncoded(whole)
 	case !errors.Is(err, errRefused):
 		return errUncertain
-	case writes:
-		return errNoRoomAfterWrite
 	}
-	return errNoRoom
+	return c.noRoom(writes)
 }
 
 // readWhole returns the bytes of a reply of kind Encoded. After an error it has skipped the rest.
@@ -88,7 +91,7 @@ func (c *Client) keepValues(reply resp.Reply) resp.Reply {
 	})
 	switch {
 	case errors.Is(err, errRefused):
-		return errNoRoom
+		return c.noRoom(false)
 	case err != nil:
 		return nodeinfo.ErrorReply(err)
 	}

@@ -130,6 +130,8 @@ func (h *host) Reserve(bytes int64) bool {
 	return true
 }
 
+func (h *host) ReserveMax() int64 { return h.exec.Account.GatherMax(h.valueMax.Load()) }
+
 func (h *host) Do(calls []router.Call) []resp.Reply {
 	return h.exec.DoAll(engineCalls(calls), h.caches(calls))
 }

@@ -193,6 +193,8 @@ func (n *nearShard) Reserve(size int64) bool {
 	return true
 }
 
+func (n *nearShard) ReserveMax() int64 { return n.room }
+
 func (n *nearShard) Visitor() router.Visit {
 	return func(context.Context, shard.ID) (net.Conn, int64, error) {
 		const pipelineMax = 4096

@@ -198,11 +198,15 @@ func (r *Account) Await(bytes int64) bool {
 }
 
 // Gather extends the reservation to replies of the given size that arrive from other nodes, and waits for the memory.
-// It returns false if they exceed the limit of one client, or the connection has ended. That limit always has room for
-// one value of valueMax bytes, since a client cannot ask for less than that.
+// It returns false if they exceed GatherMax, or the connection has ended.
 func (r *Account) Gather(bytes, valueMax int64) bool {
-	limit := max(r.share.RepliesMax(), valueMax+fsm.RepliesFree)
-	return bytes <= fsm.RepliesFree || bytes <= limit && r.cover(bytes, r.take)
+	return bytes <= fsm.RepliesFree || bytes <= r.GatherMax(valueMax) && r.cover(bytes, r.take)
+}
+
+// GatherMax returns the limit of one client. It always has room for one value of valueMax bytes, since a client cannot
+// ask for less than that.
+func (r *Account) GatherMax(valueMax int64) int64 {
+	return max(r.share.RepliesMax(), valueMax+fsm.RepliesFree)
 }
 
 func (r *Account) take(n int64) bool { return r.share.Take(connection.Replies, n) }
