@@ -58,7 +58,8 @@ func (s *session) mayReplicate(q execute.Queued) bool {
 // whose client has left, or if the server drains while the call is paused.
 func (s *session) awaitUnpaused(e *commands.Entry, args [][]byte) bool {
 	expendable := s.isExpendable(e, args)
-	if !expendable && s.HasTooManyDeparted() { // clients that time out and retry would take all connections
+	// Clients that time out and retry would take all connections.
+	if !expendable && s.HasTooManyDeparted() && !s.Backlog().Admitted {
 		s.refuse(args, errPauseIsFull)
 		s.Leaving = !e.Replicates // later writes must not run without their SELECT or MULTI
 		return false

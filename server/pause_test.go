@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -81,6 +83,42 @@ func TestPausedClientsThatLeave(t *testing.T) {
 	operator.want("-" + errPauseIsFull.Text + "\r\n")
 	operator.call("CLIENT", "UNPAUSE")
 	eventually(t, "the write is executed", func() bool { return operator.call("GET", "a") == "$1\r\n1\r\n" })
+}
+
+// The writes of a pool that times out at once have all been admitted, so they exceed the tenth.
+func TestDepartedPoolLeavesRoomForLiveClients(t *testing.T) {
+	const slots = 20
+	s := startWithoutTLS(t)
+	operator := s.dial(t)
+	s.clients.max.Store(slots)
+	operator.call("CLIENT", "PAUSE", "100000", "WRITE")
+	pool := make([]*client, slots-1)
+	for i := range pool {
+		pool[i] = s.dial(t)
+		pool[i].send(request("SET", strconv.Itoa(i), "1"))
+	}
+	eventually(t, "the writes wait", func() bool { return s.blockedClients() == slots-1 })
+	for _, c := range pool {
+		c.Close()
+	}
+	eventually(t, "they are found", func() bool {
+		return !s.clients.isFull() && !slices.ContainsFunc(s.clients.all(), func(c *session) bool {
+			return c.Life.HasLeft() && !c.Backlog().Admitted
+		})
+	})
+	for range slots - 1 - slots/10 {
+		eventually(t, "there is room", func() bool { return !s.clients.isFull() })
+		if got := s.dial(t).call("PING"); got != "+PONG\r\n" {
+			t.Fatalf("a live client gets %q", got)
+		}
+	}
+	if !s.clients.isFull() {
+		t.Error("closed connections hold less than a tenth")
+	}
+	operator.call("CLIENT", "UNPAUSE")
+	for i := range pool {
+		eventually(t, "the write runs", func() bool { return operator.call("GET", strconv.Itoa(i)) == "$1\r\n1\r\n" })
+	}
 }
 
 // A stop cancels the contexts of the sessions one by one, so some of many clients learn of it long before others.

@@ -37,9 +37,11 @@ type registry struct {
 	sessions map[int64]*session
 	// unplaced holds the connections that are relayed, or are waiting for this node to start.
 	unplaced  map[net.Conn]*connection.Share
-	exempt    int           // sessions that do not count towards max
-	lastStamp int64         // the timestamp in the last client ID
-	empty     chan struct{} // see whenEmpty
+	departed  map[int64]bool // the IDs of sessions that count towards max, and were found to have lost their clients
+	nextCheck time.Time      // the earliest time to look for more of them
+	exempt    int            // sessions that do not count towards max
+	lastStamp int64          // the timestamp in the last client ID
+	empty     chan struct{}  // see whenEmpty
 }
 
 func newRegistry(nodeID uint64, view func() *shard.View, clock clock) *registry {
@@ -49,6 +51,7 @@ func newRegistry(nodeID uint64, view func() *shard.View, clock clock) *registry 
 		clock:     clock,
 		loginGate: wire.NewGate(1),
 		sessions:  map[int64]*session{},
+		departed:  map[int64]bool{},
 		unplaced:  map[net.Conn]*connection.Share{},
 	}
 }
@@ -104,6 +107,7 @@ func (r *registry) remove(c *session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.sessions, c.ID)
+	delete(r.departed, c.ID)
 	if isExempt(c) {
 		r.exempt--
 	}
@@ -135,8 +139,29 @@ func (r *registry) isFull() bool {
 	return r.isFullLocked()
 }
 
+// Closed connections stay until their writes are done. If a whole pool times out at once, none of these writes is new,
+// so none can be refused. They therefore count for a tenth of the slots at most, or the pool could not connect again.
 func (r *registry) isFullLocked() bool {
-	return int64(len(r.sessions)-r.exempt+len(r.unplaced)) >= r.max.Load()
+	used, limit := int64(len(r.sessions)-r.exempt+len(r.unplaced)), r.max.Load()
+	if used < limit {
+		return false
+	}
+	r.findDeparted()
+	return used-max(int64(len(r.departed))-limit/10, 0) >= limit
+}
+
+// findDeparted takes a system call for each session, so it runs for a fifth of the time at most.
+func (r *registry) findDeparted() {
+	start := time.Now()
+	if start.Before(r.nextCheck) {
+		return
+	}
+	for id, c := range r.sessions {
+		if !isExempt(c) && c.Life.HasLeft() {
+			r.departed[id] = true
+		}
+	}
+	r.nextCheck = start.Add(5 * time.Since(start))
 }
 
 // all returns the sessions, in no particular order.

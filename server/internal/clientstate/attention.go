@@ -70,8 +70,10 @@ func (s *State) Backlog() load.Backlog {
 	return load.Backlog{Held: s.Conn.Share().Portion(), Admitted: queued != 0}
 }
 
-// CountDeparted counts a client that has left, and whose calls wait outside the lane, until end is called.
+// CountDeparted counts a client that has left, and whose calls wait outside the lane, until end is called. Those calls
+// have been admitted, so the lane must not refuse them afterwards.
 func (s *State) CountDeparted() (end func()) {
+	s.marks.queued.Store(s.pipelineMark())
 	held := int64(s.Backlog().Held)
 	s.env.departed.Add(held)
 	return func() { s.env.departed.Add(-held) }
