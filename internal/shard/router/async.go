@@ -20,7 +20,7 @@ type Async struct {
 func (a *Async) Plan(c *Client, count int, call func(i int) Call) (own []int, ok bool) {
 	p := c.newPipeline(count, call)
 	p.plan(c.idleProxyAt)
-	if p.end < count {
+	if p.end < count || !c.isStepInOrder(&p.steps[0], c.owner(p.view, p.steps[0].slot)) {
 		p.recycle()
 		return nil, false
 	}

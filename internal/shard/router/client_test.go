@@ -88,6 +88,9 @@ func (h stageHost) Reserve(bytes int64) bool {
 
 func (stageHost) ReserveMax() int64 { return 16 << 20 }
 
+func (stageHost) IsInOrder(Call, shard.ID) bool { return true }
+func (stageHost) Order(shard.ID)                {}
+
 func (h stageHost) Visitor() Visit {
 	return func(_ context.Context, to shard.ID) (net.Conn, int64, error) {
 		if h.unreachable {

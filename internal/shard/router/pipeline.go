@@ -118,6 +118,7 @@ func (p *pipeline) finish() {
 	for p.next < len(p.steps) {
 		retry := newBackoff()
 		for first := p.next; p.next == first; {
+			p.orderNext()
 			p.plan(p.client.proxyAt)
 			p.send()
 			p.receive()
@@ -149,6 +150,14 @@ func (p *pipeline) backOffOrGiveUp(retry *backoff) {
 	p.emitDue()
 }
 
+// orderNext prepares for the first step of the next stretch, if that may publish on another shard than the last one.
+func (p *pipeline) orderNext() {
+	s, v := &p.steps[p.next], p.client.view()
+	if to := p.client.owner(v, p.client.placeOf(s, v)); !p.client.isStepInOrder(s, to) {
+		p.client.host.Order(to)
+	}
+}
+
 // plan chooses the next stretch.
 func (p *pipeline) plan(proxyAt func(shard.ID) (*proxy, resp.Reply)) {
 	v := p.client.view()
@@ -167,6 +176,9 @@ func (p *pipeline) plan(proxyAt func(shard.ID) (*proxy, resp.Reply)) {
 		to := p.client.owner(v, s.slot)
 		if p.refuse(s, to) {
 			continue
+		}
+		if p.end > p.next && !p.client.isStepInOrder(s, to) {
+			return
 		}
 		s.leg = p.legTo(to)
 		isNew := s.leg == len(p.legs)

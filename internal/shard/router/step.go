@@ -87,6 +87,10 @@ func (c *Client) placeOf(s *step, v *shard.View) uint16 {
 	return nowhere
 }
 
+func (c *Client) isStepInOrder(s *step, at shard.ID) bool {
+	return c.isInOrder(at, s.Call) && c.isInOrder(at, s.queue...)
+}
+
 // identifyStep gives a step the IDs for its next attempt.
 func (c *Client) identifyStep(to shard.ID, s *step) {
 	c.pool.release(s.ids)

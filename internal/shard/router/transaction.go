@@ -118,6 +118,9 @@ func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Repl
 		return resp.Reply{}
 	}
 	at = c.owner(v, slot)
+	if keyed && !c.watch.active { // watched keys that have moved abort the transaction
+		c.order(at, t.Calls...)
+	}
 	switch {
 	case c.watch.active && !c.watch.rule.Equal(v.Map.Placement):
 		whole = resp.NilArray

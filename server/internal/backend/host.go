@@ -47,6 +47,7 @@ func (c *Client) openRouter() *clientRouter {
 		c.conn.OnGiveUp(c.router.HangUp)
 	}
 	c.exec.Routed = true
+	c.router.host.client = c
 	c.exec.Front.NoteWait(phase.Shard)
 	c.router.host.serve(c.exec, c.origin)
 	return c.router
@@ -66,6 +67,7 @@ type host struct {
 
 	split    *atomic.Bool
 	valueMax *atomic.Int64
+	client   *Client
 	exec     *execute.Client
 	origin   Origin
 	uncached bool  // the client does not cache what the current calls read

@@ -16,8 +16,8 @@ import (
 // This is the publisher's side of the protocol that keeps a connection's messages in order across shards. order.go in
 // package mirror describes it.
 
-// Outlets are the shards on which a call or a transaction may publish. There are several if its slot is moving, or the
-// transaction is split. They are only determined for a connection to a cluster with several shards.
+// Outlets are the shards on which a call or a transaction may publish. There are several if the transaction is
+// split. They are only determined for a connection to a cluster with several shards.
 type Outlets []shard.ID
 
 func (o Outlets) with(ids ...shard.ID) Outlets {
@@ -41,7 +41,7 @@ func (c *Client) OutletsOf(e *commands.Entry, db int, args [][]byte) Outlets {
 		outlets[0] = shard.Home
 	case c.SpeaksCluster() && !isRouted(v, e, db, args): // the call runs here, or is redirected
 	case scope == router.BySlot:
-		outlets = servers(v, slot)
+		outlets = Outlets{}.with(v.Owner(slot))
 	case scope == router.AtHome:
 		outlets[0] = shard.Home
 	}
@@ -64,11 +64,11 @@ func (c *Client) OutletsOfTransaction(queue []execute.Queued) (outlets Outlets) 
 		return Outlets{v.Self}
 	}
 	if c.Watches() {
-		return servers(v, c.router.WatchedSlot())
+		return outlets.with(v.Owner(c.router.WatchedSlot()))
 	}
 	for _, q := range queue {
 		if scope, slot := queuedCall(&q).Scope(v.Map.Placement); scope == router.BySlot && q.IsForEngine() {
-			outlets = outlets.with(servers(v, slot)...)
+			outlets = outlets.with(v.Owner(slot))
 		}
 	}
 	if outlets == nil {
@@ -104,14 +104,6 @@ func (c *Client) AssumeAllOutlets() {
 	}
 }
 
-// servers returns the shards that may execute a call on a slot.
-func servers(v *shard.View, slot uint16) Outlets {
-	if move := v.Map.Move; move != nil && move.Range.Has(slot) {
-		return Outlets{move.From, move.To}
-	}
-	return Outlets{}.with(v.Owner(slot))
-}
-
 func (c *Client) mayPublish(e *commands.Entry, args [][]byte) bool {
 	spec, args := e.Spec.Unwrap(args)
 	if spec.Flags&command.RunsScript != 0 {
@@ -142,6 +134,16 @@ func (c *Client) OrderTransaction(queue []execute.Queued) {
 		c.moveTo(c.OutletsOfTransaction(queue))
 	}
 }
+
+// IsInOrder is part of router.Host.
+func (h *host) IsInOrder(call router.Call, at shard.ID) bool {
+	c := h.client
+	e := c.cfg.Entries.Of(call.Spec)
+	return c.viewForOrder(e) == nil || c.IsInOrder(Outlets{at}) || !c.mayPublish(e, call.Args)
+}
+
+// Order is part of router.Host.
+func (h *host) Order(at shard.ID) { h.client.moveTo(Outlets{at}) }
 
 // fetchScript gets the source of a script that only other shards have, which would otherwise always count as
 // publishing. A Cluster client expects each shard to have scripts of its own.
@@ -185,9 +187,11 @@ func (c *Client) fence(at shard.ID, awaited pubsub.Fence) (name pubsub.Fence, ok
 		name.Stamp, err = c.cfg.Fence(awaited)
 		ok = err == nil
 	default:
-		r := c.openRouter()
-		r.host.writes = true // the call that follows is executed even if the client has left
-		if reply := r.Fence(at, awaited.Append(nil)); reply.Kind == resp.Bulk {
+		if !c.exec.Routed { // otherwise the router may be in the middle of a pipeline
+			c.openRouter()
+		}
+		c.router.host.writes = true // the call that follows is executed even if the client has left
+		if reply := c.router.Fence(at, awaited.Append(nil)); reply.Kind == resp.Bulk {
 			name, ok = pubsub.DecodeFence(reply.Bytes)
 		}
 	}

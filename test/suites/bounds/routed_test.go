@@ -195,6 +195,9 @@ func (n *nearShard) Reserve(size int64) bool {
 
 func (n *nearShard) ReserveMax() int64 { return n.room }
 
+func (*nearShard) IsInOrder(router.Call, shard.ID) bool { return true }
+func (*nearShard) Order(shard.ID)                       {}
+
 func (n *nearShard) Visitor() router.Visit {
 	return func(context.Context, shard.ID) (net.Conn, int64, error) {
 		const pipelineMax = 4096

@@ -2,12 +2,14 @@ package shards_test
 
 import (
 	"crypto/sha1"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/tier"
@@ -111,6 +113,36 @@ func TestOrderAcrossShards(t *testing.T) {
 				}
 				s.Close()
 			}
+		}
+	})
+}
+
+// TestOrderWhileSlotMoves: the publisher's node may only learn of a move from a redirect.
+func TestOrderWhileSlotMoves(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := withCache(1)(t)
+		third := c.Add(1).Nodes[0]
+		slot := strconv.Itoa(int(fsm.Slot([]byte("c:key"))))
+		subscriber := listenAt(t, c.home)
+		a := c.newAnnouncer(t, third)
+		c.cache.Nodes[0].LinkTo(c.home).Delay(20 * time.Millisecond)
+		moved := make(chan error, 1)
+		go func() {
+			var failures []error
+			for _, to := range slices.Repeat([]string{"1", "2"}, 10) {
+				_, err := c.home.Do("SHARD", "MOVE", slot, slot, to)
+				failures = append(failures, err)
+			}
+			moved <- errors.Join(failures...)
+		}()
+		for len(moved) == 0 {
+			a.run(a.calls(), 2)
+		}
+		if err := <-moved; err != nil {
+			t.Fatal(err)
+		}
+		if !hearsAll(subscriber, a.sent) {
+			t.Error("the subscriber was disconnected")
 		}
 	})
 }
