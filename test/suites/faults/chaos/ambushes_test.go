@@ -254,6 +254,7 @@ func closeInBacklog(c *cluster, v victim) {
 }
 
 // checkAlternation delays what one node routes to other shards, while a client sends it home and spread keys in turn.
+// It then delays what one node gets from other shards, while a client publishes on them in turn.
 func (c *cluster) checkAlternation() {
 	home, other := c.home(), pick(c.dice, c.groups[1:]...)
 	tag := c.assignKey(other)
@@ -269,6 +270,14 @@ func (c *cluster) checkAlternation() {
 	c.logf("alternate home and spread keys at %v", entry)
 	c.disturb([]*node{entry}, without(c.nodes(), g.nodes...), delayBy(beat))
 	c.must(c.clients.Alternate(g.endpoint(entry), keys))
+	c.endOutage()
+	if c.seed%3 == 0 { // no cache shard may publish
+		return
+	}
+	far := append(without(g.nodes, g.leader()), g.leader())[0] // a follower, if there is one
+	c.logf("alternate messages for %v", far)
+	c.disturb(without(c.nodes(), g.nodes...), []*node{far}, delayBy(beat))
+	c.must(c.clients.AlternateMessages(g.endpoint(g.leader()), g.endpoint(far), keys))
 	c.endOutage()
 }
 

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"errors"
 	"slices"
 	"time"
 )
@@ -58,4 +59,35 @@ func (s *Set) Alternate(entry Node, keys []PlacedKey) error {
 			return r.err()
 		}
 	}
+}
+
+// AlternateMessages publishes from a script on each key in turn, over one connection. A subscriber at another node must
+// get the messages in that order.
+func (s *Set) AlternateMessages(entry, far Node, keys []PlacedKey) error {
+	r := &record{name: "alternation of messages", seed: s.random.Uint64()}
+	listener, publisher := newClient(s.env, r, "subscriber", 0), newClient(s.env, r, "publisher", 1)
+	defer listener.disconnect()
+	defer publisher.disconnect()
+	listener.listenAt(far, "SUBSCRIBE")
+	if !publisher.connectTo(entry) || listener.conn == nil {
+		return errors.New("the publisher or the subscriber could not connect")
+	}
+	var pushes []*call
+	listener.conn.onPush = func(push *call) { pushes = append(pushes, push) }
+	var commands [][]string
+	for _, key := range keys {
+		commands = append(commands, command("EVAL", publishScript, "1", key.Name, far.Addr, s.env.unique()))
+	}
+	sent := publisher.send(sendOptions{blocks: patience()}, commands...)
+	for deadline := time.Now().Add(patience()); allDone(sent) && len(pushes) < len(sent); s.env.sleep(Beat) {
+		if ping := listener.do("PING"); !ping.done() || time.Now().After(deadline) {
+			return violation("a subscriber has lost its connection or messages", append(sent, ping)...)
+		}
+	}
+	for i, push := range pushes {
+		if due := last(sent[i].args, 1)[0]; allDone(sent) && messageID(push) != due {
+			return violation(messageID(push)+" arrived without "+due+" before it", append(sent, pushes...)...)
+		}
+	}
+	return r.err()
 }
