@@ -16,6 +16,7 @@ import (
 func TestRegistry(t *testing.T) {
 	r := newRegistry(3, func() *shard.View { return nil }, clock{time.Now()})
 	r.setMax(2)
+	r.nextCheck = time.Now().Add(time.Hour) // these sessions have no sockets to look at
 	add := func(joinOnly bool) *session {
 		return r.add(func(id int64, full bool) *session {
 			if full {

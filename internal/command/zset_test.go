@@ -111,6 +111,9 @@ func TestRandomElements(t *testing.T) {
 			}
 		}
 	}
+	m.expect("ZRANDMEMBER z -2000000", "-"+errRange.Text)
+	m = newMachine(t)
+	m.do("ZADD z 1 a")
 	m.expect("ZRANDMEMBER z -2000000", "-"+errRange.Text+" (at most 1048576 elements with repetitions)")
 }
 
