@@ -342,8 +342,8 @@ func TestPipelinesFallBack(t *testing.T) {
 		learner.Args = append(learner.Args, "--learner")
 		learner.Start()
 		learner.AwaitCaughtUp()
-		if entries := e.entries(e.dial(t), messages); entries < repeats {
-			t.Errorf("beside a learner, messages were logged: they took %d entries", entries)
+		if entries := e.entries(e.dial(t), messages); entries > 2 {
+			t.Errorf("beside a learner, messages took %d entries", entries)
 		}
 	})
 }
@@ -388,6 +388,9 @@ func TestPipelinesEqualSingleCalls(t *testing.T) {
 					}
 					if at := firstDifference(want, got); at >= 0 {
 						t.Fatalf("round %d, %q:\nsingle: %.400q\n piped: %.400q", round, g.lines, want[at:], got[at:])
+					}
+					if piped.sharded && round == 0 { // the connection's first message
+						g.barriers++
 					}
 					if limit := 2 + 2*g.barriers; entries > limit && !test.unbounded {
 						t.Fatalf("round %d took %d entries, want at most %d: %q", round, entries, limit, g.lines)
