@@ -319,6 +319,13 @@ func (ms *membership) isAttendingLearner(id uint64) bool {
 	return m.Learner && ms.hasReceipts(id) && !ms.Attendance[id].isAbsent()
 }
 
+// mustAttend reports whether deliveries will only wait for a member once it has logged the attendance after count. A
+// learner begins with an absence.
+func (ms *membership) mustAttend(id uint64, count attendance) bool {
+	isNewLearner := count == 0 && !ms.hasReceipts(id) && ms.version() >= gate.OrderedMessages
+	return count.isAbsent() || isNewLearner
+}
+
 // nextAttendance returns the entry that makes a member absent, or ends its absence.
 func (ms *membership) nextAttendance(id uint64) attendanceEntry {
 	return attendanceEntry{id, ms.Attendance[id] + 1}
@@ -370,8 +377,7 @@ func (g *Internal) Attend() (stillAttends func() bool, err error) {
 	current := func() attendance { return g.peers.members().Attendance[g.peers.self] }
 	ms := g.peers.members()
 	count := ms.Attendance[g.peers.self]
-	isNewLearner := !ms.hasReceipts(g.peers.self) && ms.version() >= gate.OrderedMessages
-	for err == nil && (count.isAbsent() || count == 0 && isNewLearner) {
+	for err == nil && ms.mustAttend(g.peers.self, count) {
 		count++
 		r := request{Attendance: &attendanceEntry{g.peers.self, count}, Overdue: true}
 		_, err = g.requests.ask(r, g.cfg.RequestTimeout, func() bool { return current() >= count })

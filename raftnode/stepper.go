@@ -176,10 +176,10 @@ func (g *Internal) StepDeliver(message []byte) <-chan error {
 // once. The group must be driven by a Stepper.
 func (g *Internal) StepAttend() bool {
 	ms, self := g.peers.members(), g.peers.self
-	if !ms.Attendance[self].isAbsent() {
+	if !ms.mustAttend(self, ms.Attendance[self]) {
 		return true
 	}
-	g.requests.send(request{Attendance: new(ms.nextAttendance(self))})
+	g.requests.send(request{Attendance: new(ms.nextAttendance(self)), Overdue: true})
 	return false
 }
 

@@ -225,7 +225,7 @@ func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	m.ending = call
 	m.mu.Unlock()
 	m.changeAll(call)
-	m.Drain()
+	m.Drain() // the confirmation travels in the stream of the own shard, and would overtake what the others hold
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ending = nil

@@ -200,8 +200,12 @@ func (s *Subscriptions) Any() bool {
 func (s *Subscriptions) Only(holds func(kind Kind, name string) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return holdsForAll(&s.clients, holds)
+}
+
+func holdsForAll[V any](names *[kinds]map[string]V, holds func(kind Kind, name string) bool) bool {
 	for kind := range kinds {
-		for name := range s.clients[kind] {
+		for name := range names[kind] {
 			if !holds(kind, name) {
 				return false
 			}
@@ -456,12 +460,5 @@ func (sub *Subscriber) inOrder(kind Kind) [][]byte {
 func (s *Subscriptions) All(sub *Subscriber, holds func(kind Kind, name string) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for kind := range kinds {
-		for name := range sub.names[kind] {
-			if !holds(kind, name) {
-				return false
-			}
-		}
-	}
-	return true
+	return holdsForAll(&sub.names, holds)
 }
