@@ -60,11 +60,6 @@ func (s *session) confirmTransaction() {
 	}
 }
 
-// isInOrder reports whether a call can run without backend.Client.OrderCall.
-func (s *session) isInOrder(e *commands.Entry, db int, args [][]byte) bool {
-	return s.Backends.IsInOrder(s.Backends.OutletsOf(e, db, args))
-}
-
 // isForwarded reports whether the backend executes a command in place of its handler. A Sentinel port has channels of
 // its own.
 func (s *session) isForwarded(e *commands.Entry) bool {
@@ -73,7 +68,6 @@ func (s *session) isForwarded(e *commands.Entry) bool {
 
 // forward passes consecutive calls of such a command to the backend as one segment, and returns how many it answered.
 func (s *session) forward(e *commands.Entry, calls []redcon.Command) int {
-	s.Backends.OrderCall(e, s.SelectedDB(), calls[0].Args)
 	s.backend.Begin(e, s.SelectedDB(), calls[0].Args)
 	s.exec.Add(&s.work.Segment, e, s.SelectedDB(), &calls[0].Args)
 	for n := 1; n < min(len(calls), requestCallsMax); n++ {

@@ -78,7 +78,6 @@ func untilPop(calls []redcon.Command) []redcon.Command {
 // dispatchNow is the part of dispatch for calls that are not queued and do not wait for keys.
 func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int {
 	if !first.Handled {
-		s.Backends.OrderCall(first, s.SelectedDB(), calls[0].Args)
 		s.planRequest(first, calls, true)
 		return s.runRequest()
 	}

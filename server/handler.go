@@ -61,9 +61,6 @@ func (s *session) routeHandler(e *commands.Entry, args [][]byte) (reply resp.Rep
 	if e.AboutNode && s.Class == clientstate.Relayed && !e.RelaysItself {
 		return s.AskOrigin(args)
 	}
-	if e.Publishes && !s.Conn.Sentinel {
-		s.Backends.OrderCall(e, s.SelectedDB(), args)
-	}
 	if e.Routed && !s.early {
 		return s.backend.Handle(e, s.SelectedDB(), args, func() resp.Reply { return s.handle(e, args) })
 	}

@@ -68,9 +68,6 @@ func (r *loopRequest) makeRequest(input []byte) bool {
 	if !first.IsQuick() || s.isPaused(first) || s.Leaving || s.Life.Killed.Load() {
 		return false
 	}
-	if !s.isInOrder(first, s.SelectedDB(), p.commands[0].Args) {
-		return false
-	}
 	s.planRequest(first, p.commands, false)
 	if len(p.Calls) < len(p.commands) || slices.ContainsFunc(p.Calls, isSlow) || !s.Backends.PlanAsync(&p.Segment) {
 		return false

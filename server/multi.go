@@ -93,7 +93,6 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 	}
 	t.Executing = true
 	s.chooseEngineCalls()
-	s.Backends.OrderTransaction(t.Queue)
 	return s.transact()
 }
 

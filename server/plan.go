@@ -55,6 +55,7 @@ type planner struct {
 	db           int
 	count, bytes int  // of the planned commands
 	writes       bool // a planned call writes
+	logsMessages bool // mayLogMessages has agreed
 }
 
 // planRequest plans a request that begins with a keyspace call. Unless mixed is set, it contains only such calls.
@@ -168,18 +169,13 @@ func (p *planner) advance(n int) {
 func (p *planner) addCall(e *commands.Entry, args *[][]byte) bool {
 	// A slow command shares a request only with itself.
 	mayFollow := !p.first.Slow && !e.Slow || e == p.first && (!e.IsScan() || p.count < requestScansMax)
-	if !mayFollow || p.runsAlone(e, *args) || e.MayWait(*args) || !p.joins(e, *args) {
+	if !mayFollow || p.runsAlone(e, *args) || e.MayWait(*args) || !p.backend.Joins(e, p.db, *args) {
 		return false
 	}
 	p.exec.Add(&p.work.Segment, e, p.db, args)
 	p.writes = p.writes || e.Write && e.Spec.MayWrite(*args)
 	p.advance(1)
 	return true
-}
-
-// joins reports whether the backend accepts a call outside a transaction as the next unit.
-func (p *planner) joins(e *commands.Entry, args [][]byte) bool {
-	return p.isInOrder(e, p.db, args) && p.backend.Joins(e, p.db, args)
 }
 
 // addHandled adds a command that has a handler.
@@ -207,7 +203,7 @@ func (p *planner) addHandled(e *commands.Entry, args *[][]byte) bool {
 		p.addStep(e, args)
 	case isEcho(e, *args):
 		p.addStep(e, args)
-	case !p.runsInEngine(e) || e.Publishes && !p.mayLogMessages() || !p.joins(e, *args):
+	case !p.runsInEngine(e) || e.Publishes && !p.mayLogMessages() || !p.backend.Joins(e, p.db, *args):
 		return false
 	default:
 		if e.Publishes {
@@ -234,9 +230,12 @@ func (p *planner) runsInEngine(e *commands.Entry) bool {
 // off in a request that is logged anyway. Until publishers wait for learners, a logged message could overtake an
 // earlier broadcast there.
 func (p *planner) mayLogMessages() bool {
-	version := p.engine.Version()
-	return p.writes && !p.work.LeftMessage && version >= gate.Units &&
-		(version >= gate.OrderedMessages || !slices.ContainsFunc(p.engine.Members(), isLearner))
+	if !p.logsMessages && p.writes && !p.work.LeftMessage {
+		version := p.engine.Version()
+		p.logsMessages = version >= gate.OrderedMessages ||
+			version >= gate.Units && !slices.ContainsFunc(p.engine.Members(), isLearner)
+	}
+	return p.logsMessages
 }
 
 func isLearner(m nodeinfo.Member) bool { return !m.Voter }
@@ -354,8 +353,6 @@ func (p *planner) placeTransaction(queue []execute.Queued) bool {
 	lead := p.Backends.Lead(queue)
 	switch {
 	case p.Multi.Watched != nil || p.Backends.Watches() || !p.backend.SharesRequest(queue):
-		return false
-	case !p.Backends.IsInOrder(p.Backends.OutletsOfTransaction(queue)):
 		return false
 	case p.first != nil:
 		return lead == nil || p.backend.Joins(lead.Entry, p.db, lead.Args)

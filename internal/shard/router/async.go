@@ -19,8 +19,8 @@ type Async struct {
 // the calls that the caller should execute on the local shard.
 func (a *Async) Plan(c *Client, count int, call func(i int) Call) (own []int, ok bool) {
 	p := c.newPipeline(count, call)
-	p.plan(c.idleProxyAt)
-	if p.end < count || !c.isStepInOrder(&p.steps[0], c.owner(p.view, p.steps[0].slot)) {
+	p.plan(false)
+	if p.end < count {
 		p.recycle()
 		return nil, false
 	}

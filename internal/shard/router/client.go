@@ -4,7 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"time"
 
 	"redoubt/fsm"
@@ -54,10 +53,11 @@ type Host interface {
 	Transact(calls []Call) (replies []resp.Reply, failure resp.Reply)
 	// RecoverPop executes command.RecoverPopCall at the node's own shard.
 	RecoverPop(id fsm.PopID) resp.Reply
-	// IsInOrder reports whether a call cannot publish anything on a shard that would overtake the client's earlier
-	// messages. Otherwise Order must precede it. The host has prepared for the shard in its map, which may be stale.
-	IsInOrder(call Call, at shard.ID) bool
-	Order(at shard.ID)
+	// Order makes the messages that calls may publish on some shards follow the client's earlier ones. It must precede
+	// each attempt, while no other call is in flight.
+	Order(calls []Call, at ...shard.ID)
+	// TryOrder is like Order if that has nothing to wait for, and otherwise returns false.
+	TryOrder(call Call, at shard.ID) bool
 	// HasLeft reports whether the client has disconnected, whatever its calls are.
 	HasLeft() bool
 	// Reserve charges buffered reply bytes to the client, and reports whether they fit its budget.
@@ -278,7 +278,7 @@ func (c *Client) send(p *proxy, begin Begin, calls ...[][]byte) {
 
 // ask sends one call to another shard, and returns its reply.
 func (c *Client) ask(to shard.ID, call Call) resp.Reply {
-	c.order(to, call)
+	c.host.Order([]Call{call}, to)
 	p, refusal := c.proxyAt(to)
 	if p == nil {
 		return refusal
@@ -314,31 +314,13 @@ func (c *Client) settle(to shard.ID, writes bool, reply resp.Reply) resp.Reply {
 	return reply
 }
 
-// Forward routes a server-handled call, such as SPUBLISH, to its slot's owner. here executes it on the local shard.
+// Forward routes a server-handled call, such as SPUBLISH, to its slot's owner. here executes it on the local shard,
+// and orders its message.
 func (c *Client) Forward(call Call, here func() resp.Reply) resp.Reply {
 	retry := newBackoff()
-	return c.follow(&retry, call.place, c.ordered(call, here), func(to shard.ID) resp.Reply {
+	return c.follow(&retry, call.place, here, func(to shard.ID) resp.Reply {
 		return c.keep(c.ask(to, call), call.writes())
 	})
-}
-
-// order must precede each attempt of a unit.
-func (c *Client) order(at shard.ID, calls ...Call) {
-	if !c.isInOrder(at, calls...) {
-		c.host.Order(at)
-	}
-}
-
-func (c *Client) isInOrder(at shard.ID, calls ...Call) bool {
-	return at == 0 || !slices.ContainsFunc(calls, func(call Call) bool { return !c.host.IsInOrder(call, at) })
-}
-
-// ordered adds order to the execution of a call on the local shard.
-func (c *Client) ordered(call Call, here func() resp.Reply) func() resp.Reply {
-	return func() resp.Reply {
-		c.order(c.view().Self, call)
-		return here()
-	}
 }
 
 // Fence executes VerbFence at another shard. A repeated fence is harmless, so a lost reply is retried.
@@ -363,7 +345,11 @@ func (c *Client) Do(call Call) (reply resp.Reply) {
 	defer c.NoteOutcome(&call, &reply)
 	scope, _ := c.scope(call)
 	retry := newBackoff()
-	here := func() resp.Reply { return c.host.Do([]Call{call})[0] }
+	here := func() resp.Reply {
+		calls := []Call{call}
+		c.host.Order(calls, c.view().Self)
+		return c.host.Do(calls)[0]
+	}
 	switch {
 	case scope == BySlot:
 		var last uint16
@@ -371,7 +357,7 @@ func (c *Client) Do(call Call) (reply resp.Reply) {
 			last = call.place(v)
 			return last
 		}
-		reply = c.follow(&retry, place, c.ordered(call, here), func(to shard.ID) resp.Reply { return c.ask(to, call) })
+		reply = c.follow(&retry, place, here, func(to shard.ID) resp.Reply { return c.ask(to, call) })
 		if last == nowhere {
 			return c.Do(call)
 		}

@@ -88,8 +88,8 @@ func (h stageHost) Reserve(bytes int64) bool {
 
 func (stageHost) ReserveMax() int64 { return 16 << 20 }
 
-func (stageHost) IsInOrder(Call, shard.ID) bool { return true }
-func (stageHost) Order(shard.ID)                {}
+func (stageHost) TryOrder(Call, shard.ID) bool { return true }
+func (stageHost) Order([]Call, ...shard.ID)    {}
 
 func (h stageHost) Visitor() Visit {
 	return func(_ context.Context, to shard.ID) (net.Conn, int64, error) {

@@ -118,8 +118,7 @@ func (p *pipeline) finish() {
 	for p.next < len(p.steps) {
 		retry := newBackoff()
 		for first := p.next; p.next == first; {
-			p.orderNext()
-			p.plan(p.client.proxyAt)
+			p.plan(true)
 			p.send()
 			p.receive()
 			p.stalled = p.next == first
@@ -150,16 +149,8 @@ func (p *pipeline) backOffOrGiveUp(retry *backoff) {
 	p.emitDue()
 }
 
-// orderNext prepares for the first step of the next stretch, if that may publish on another shard than the last one.
-func (p *pipeline) orderNext() {
-	s, v := &p.steps[p.next], p.client.view()
-	if to := p.client.owner(v, p.client.placeOf(s, v)); !p.client.isStepInOrder(s, to) {
-		p.client.host.Order(to)
-	}
-}
-
-// plan chooses the next stretch.
-func (p *pipeline) plan(proxyAt func(shard.ID) (*proxy, resp.Reply)) {
+// plan chooses the next stretch. Unless it may wait, that stretch can be empty.
+func (p *pipeline) plan(mayWait bool) {
 	v := p.client.view()
 	p.view = v
 	p.legs = p.legs[:0]
@@ -177,13 +168,14 @@ func (p *pipeline) plan(proxyAt func(shard.ID) (*proxy, resp.Reply)) {
 		if p.refuse(s, to) {
 			continue
 		}
-		if p.end > p.next && !p.client.isStepInOrder(s, to) {
+		// A fence only follows the messages of calls that have been answered, so it begins a stretch.
+		if !p.client.orderStep(s, to, mayWait && p.end == p.next) {
 			return
 		}
 		s.leg = p.legTo(to)
 		isNew := s.leg == len(p.legs)
 		alone = alone || s.slot == slots.Home || s.keepsPlace() || isNew && isDown(v, to)
-		if s.DB != db || alone && (s.leg > 0 || len(p.legs) > 1) || isNew && !p.addLeg(to, proxyAt) {
+		if s.DB != db || alone && (s.leg > 0 || len(p.legs) > 1) || isNew && !p.addLeg(to, mayWait) {
 			return
 		}
 		if s.writes() {
@@ -223,13 +215,17 @@ func (p *pipeline) legTo(id shard.ID) (i int) {
 }
 
 // addLeg adds a leg, and reports whether calls can be sent on it.
-func (p *pipeline) addLeg(to shard.ID, proxyAt func(shard.ID) (*proxy, resp.Reply)) bool {
+func (p *pipeline) addLeg(to shard.ID, mayWait bool) bool {
 	p.legs = append(p.legs, leg{to: to, lastWrite: -1})
 	l := &p.legs[len(p.legs)-1]
-	if to == 0 {
+	switch {
+	case to == 0:
 		l.failure = errUnserved
-	} else if to != p.view.Self {
-		l.proxy, l.failure = proxyAt(to)
+	case to == p.view.Self:
+	case mayWait:
+		l.proxy, l.failure = p.client.proxyAt(to)
+	default:
+		l.proxy, l.failure = p.client.idleProxyAt(to)
 	}
 	return !l.failure.IsError()
 }

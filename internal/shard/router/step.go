@@ -76,6 +76,14 @@ func (s *step) call(i int) Call {
 	return c
 }
 
+// all returns the calls without their marks.
+func (s *step) all() []Call {
+	if s.queue == nil {
+		return []Call{s.Call}
+	}
+	return s.queue
+}
+
 // placeOf is Call.place for a step.
 func (c *Client) placeOf(s *step, v *shard.View) uint16 {
 	if s.queue == nil {
@@ -87,8 +95,18 @@ func (c *Client) placeOf(s *step, v *shard.View) uint16 {
 	return nowhere
 }
 
-func (c *Client) isStepInOrder(s *step, at shard.ID) bool {
-	return c.isInOrder(at, s.Call) && c.isInOrder(at, s.queue...)
+// orderStep is Host.Order for a step if mayWait is set, and otherwise Host.TryOrder.
+func (c *Client) orderStep(s *step, at shard.ID, mayWait bool) bool {
+	for i := range s.calls() {
+		if c.host.TryOrder(s.call(i), at) {
+			continue
+		}
+		if mayWait {
+			c.host.Order(s.all(), at)
+		}
+		return mayWait
+	}
+	return true
 }
 
 // identifyStep gives a step the IDs for its next attempt.

@@ -56,9 +56,6 @@ func (c *Client) Watch(call Call, here func() resp.Reply) resp.Reply {
 // Watches reports whether the client watches keys. c may be nil.
 func (c *Client) Watches() bool { return c != nil && c.watch.active }
 
-// WatchedSlot returns the slot of those keys.
-func (c *Client) WatchedSlot() uint16 { return c.watch.slot }
-
 // Unwatch forgets the keys of WATCH. c may be nil.
 func (c *Client) Unwatch() {
 	if c == nil {
@@ -82,7 +79,8 @@ type Transaction struct {
 	Streamed bool
 	// Bound means that only the node's own shard can execute the transaction, since it logs in or changes users.
 	Bound bool
-	// Here executes the transaction on the local shard. It returns true if it could not because the slot has moved.
+	// Here executes the transaction on the local shard, and orders its messages. It returns true if it could not because
+	// the slot has moved.
 	Here func() (moved bool)
 }
 
@@ -118,9 +116,6 @@ func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Repl
 		return resp.Reply{}
 	}
 	at = c.owner(v, slot)
-	if keyed && !c.watch.active { // watched keys that have moved abort the transaction
-		c.order(at, t.Calls...)
-	}
 	switch {
 	case c.watch.active && !c.watch.rule.Equal(v.Map.Placement):
 		whole = resp.NilArray
@@ -142,6 +137,7 @@ func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Repl
 	case t.isWatchedHere():
 		whole = resp.NilArray
 	default:
+		c.host.Order(t.Calls, at)
 		var p *proxy
 		p, whole = c.proxyAt(at)
 		if p != nil {
@@ -154,6 +150,9 @@ func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Repl
 // execWatched executes a transaction where its keys were watched. If the slot has moved or the proxy is lost, it aborts
 // as if the keys had changed.
 func (c *Client) execWatched(t *Transaction, here func() resp.Reply) (replies []resp.Reply, whole resp.Reply) {
+	if c.watch.proxy != nil { // first, because a fence may lose that proxy
+		c.host.Order(t.Calls, c.watch.shard)
+	}
 	c.renewUser()
 	switch w := c.watch; {
 	case w.shard == 0 || w.proxy != nil && (!w.proxy.isReady() || t.isWatchedHere()):

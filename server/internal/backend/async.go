@@ -28,7 +28,7 @@ func (c *Client) WasDirect() bool { return !c.exec.Routed }
 // shard in the request.
 func (c *Client) PlanAsync(seg *execute.Segment) bool {
 	if c.plan != routeBySlot {
-		return c.IsDirect()
+		return c.IsDirect() && c.tryOrderHere(seg)
 	}
 	c.beginRouting(false)
 	c.router.host.noteCalls(seg.Calls)

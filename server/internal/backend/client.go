@@ -102,7 +102,7 @@ type Client struct {
 	batch    router.Batch  // of the current segment
 	router   *clientRouter // nil until it is needed
 	scripts  sentScripts
-	outlets  Outlets     // of the last call that had any
+	outlets  outlets
 	refusal  *resp.Reply // see Refusal
 	merged   bool        // see ExpectMerge
 }
@@ -218,13 +218,25 @@ func (c *Client) publishesAtHome(e *commands.Entry) bool {
 }
 
 // ForwardMessage forwards a PUBLISH that has reached its handler, because the node's map was stale or the call is part
-// of a transaction with other commands. The reply is of kind None if the message is to be published here.
+// of a transaction with other commands. The reply is of kind None if the message is to be published here, where it then
+// follows the client's earlier ones. That always holds for SPUBLISH.
 func (c *Client) ForwardMessage(args [][]byte) resp.Reply {
-	e := c.cfg.Entries.Lookup(args[0])
-	if !c.publishesAtHome(e) {
+	v := c.cfg.Shards.View()
+	if v == nil {
 		return resp.Reply{}
 	}
-	return c.openRouter().Forward(callOf(e, 0, args), func() resp.Reply { return resp.Reply{} })
+	e := c.cfg.Entries.Lookup(args[0])
+	call := callOf(e, 0, args)
+	here := func() resp.Reply {
+		if c.needsOrder(call, v.Self) {
+			c.moveTo(v.Self)
+		}
+		return resp.Reply{}
+	}
+	if c.publishesAtHome(e) {
+		return c.openRouter().Forward(call, here)
+	}
+	return here()
 }
 
 // ReadVersions executes an internal read such as command.WatchCall, bypassing ACL rules. See fsm.Request for latest.

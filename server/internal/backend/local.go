@@ -66,6 +66,7 @@ func (l local) transactHere(seg *execute.Segment) (moved resp.Reply, err error) 
 	if len(req.Calls)+len(req.Watched) == 0 {
 		return resp.Reply{}, nil
 	}
+	l.orderHere(seg)
 	if err := l.exec.Here(seg); err != nil {
 		var refusal nodeinfo.Refusal
 		if !errors.As(err, &refusal) || !isMoved(&refusal.Reply) {

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"iter"
 	"slices"
 
 	"redoubt/internal/cluster/gate"
@@ -8,19 +9,22 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/router"
-	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
 	"redoubt/server/internal/messaging/pubsub"
 )
 
 // This is the publisher's side of the protocol that keeps a connection's messages in order across shards. order.go in
 // package mirror describes it.
+//
+// A map may be stale, so it cannot predict where a call will run. Whoever hands calls to a shard orders them just
+// before: the router for each of its attempts, and the backends for the calls that go straight to the engine. All
+// earlier calls have been answered by then.
 
-// Outlets are the shards on which a call or a transaction may publish. There are several if the transaction is
-// split. They are only determined for a connection to a cluster with several shards.
-type Outlets []shard.ID
+// outlets are the shards on which a client's last messages may have been published. There are several after a split
+// transaction, or if a fence has failed.
+type outlets []shard.ID
 
-func (o Outlets) with(ids ...shard.ID) Outlets {
+func (o outlets) with(ids ...shard.ID) outlets {
 	for _, id := range ids {
 		if id != 0 && !slices.Contains(o, id) {
 			o = append(o, id)
@@ -29,71 +33,8 @@ func (o Outlets) with(ids ...shard.ID) Outlets {
 	return o
 }
 
-// OutletsOf returns the outlets of a call outside a transaction, or of one that its handler executes.
-func (c *Client) OutletsOf(e *commands.Entry, db int, args [][]byte) Outlets {
-	v := c.viewForOrder(e)
-	if v == nil {
-		return nil
-	}
-	outlets := Outlets{v.Self}
-	switch scope, slot := callOf(e, db, args).Scope(v.Map.Placement); {
-	case c.publishesAtHome(e):
-		outlets[0] = shard.Home
-	case c.SpeaksCluster() && !isRouted(v, e, db, args): // the call runs here, or is redirected
-	case scope == router.BySlot:
-		outlets = Outlets{}.with(v.Owner(slot))
-	case scope == router.AtHome:
-		outlets[0] = shard.Home
-	}
-	if !c.IsInOrder(outlets) && !c.mayPublish(e, args) { // the first test is cheaper
-		return nil
-	}
-	return outlets
-}
-
-// OutletsOfTransaction returns the outlets of the calls that the engine executes.
-func (c *Client) OutletsOfTransaction(queue []execute.Queued) (outlets Outlets) {
-	i := slices.IndexFunc(queue, func(q execute.Queued) bool {
-		return q.IsForEngine() && c.viewForOrder(q.Entry) != nil && c.mayPublish(q.Entry, q.Args)
-	})
-	v := c.cfg.Shards.View()
-	if i < 0 || v == nil {
-		return nil
-	}
-	if c.SpeaksCluster() {
-		return Outlets{v.Self}
-	}
-	if c.Watches() {
-		return outlets.with(v.Owner(c.router.WatchedSlot()))
-	}
-	for _, q := range queue {
-		if scope, slot := queuedCall(&q).Scope(v.Map.Placement); scope == router.BySlot && q.IsForEngine() {
-			outlets = outlets.with(v.Owner(slot))
-		}
-	}
-	if outlets == nil {
-		return c.OutletsOf(queue[i].Entry, queue[i].DB, queue[i].Args)
-	}
-	return outlets
-}
-
-// viewForOrder returns the view if calls of a command can have outlets, and otherwise nil.
-func (c *Client) viewForOrder(e *commands.Entry) *shard.View {
-	runsCode := e.MayRunScript() || e.Write && e.Spec.OfProgram()
-	if !e.Publishes && !runsCode || c.conn == nil || c.traits.Proxied {
-		return nil
-	}
-	v := c.cfg.Shards.View()
-	if v == nil || len(v.Map.Shards) < 2 || c.cfg.Node.Version() < gate.OrderedMessages {
-		return nil
-	}
-	for i := range v.Reports {
-		if version := v.Reports[i].Version; version != 0 && version < gate.OrderedMessages {
-			return nil
-		}
-	}
-	return v
-}
+// shareStream reports whether the last messages and the next ones are all on one shard, which keeps them in order.
+func (o outlets) shareStream(next ...shard.ID) bool { return len(o) == 1 && slices.Equal(o, next) }
 
 // AssumeAllOutlets is for a client that arrives from another node, and may have published anywhere.
 func (c *Client) AssumeAllOutlets() {
@@ -104,64 +45,121 @@ func (c *Client) AssumeAllOutlets() {
 	}
 }
 
-func (c *Client) mayPublish(e *commands.Entry, args [][]byte) bool {
-	spec, args := e.Spec.Unwrap(args)
-	if spec.Flags&command.RunsScript != 0 {
-		return c.exec.Config.Table.Scripts().MayPublish(args, c.cfg.Engine.Peek)
-	}
-	return e.Publishes || spec.OfProgram()
-}
-
-// IsInOrder reports whether a call with these outlets needs no OrderCall or OrderTransaction.
-func (c *Client) IsInOrder(next Outlets) bool {
-	return len(next) == 0 || len(next) == 1 && slices.Equal(next, c.outlets)
-}
-
-// OrderCall makes the messages of a call follow those of the client's earlier calls, which must have been answered.
-func (c *Client) OrderCall(e *commands.Entry, db int, args [][]byte) {
-	if !c.IsInOrder(c.OutletsOf(e, db, args)) {
-		c.fetchScript(args)
-		c.moveTo(c.OutletsOf(e, db, args))
-	}
-}
-
-// OrderTransaction is OrderCall for the calls of a transaction that the engine executes.
-func (c *Client) OrderTransaction(queue []execute.Queued) {
-	if !c.IsInOrder(c.OutletsOfTransaction(queue)) {
-		for _, q := range queue {
-			c.fetchScript(q.Args)
-		}
-		c.moveTo(c.OutletsOfTransaction(queue))
-	}
-}
-
-// IsInOrder is part of router.Host.
-func (h *host) IsInOrder(call router.Call, at shard.ID) bool {
-	c := h.client
-	e := c.cfg.Entries.Of(call.Spec)
-	return c.viewForOrder(e) == nil || c.IsInOrder(Outlets{at}) || !c.mayPublish(e, call.Args)
-}
+// TryOrder is part of router.Host.
+func (h *host) TryOrder(call router.Call, at shard.ID) bool { return h.client.tryOrder(call, at) }
 
 // Order is part of router.Host.
-func (h *host) Order(at shard.ID) { h.client.moveTo(Outlets{at}) }
-
-// fetchScript gets the source of a script that only other shards have, which would otherwise always count as
-// publishing. A Cluster client expects each shard to have scripts of its own.
-func (c *Client) fetchScript(args [][]byte) {
-	call, lacks := c.exec.Config.Table.Scripts().FetchCall(args, c.cfg.Engine.Peek)
-	if lacks && !c.SpeaksCluster() {
-		c.ReadVersions(call, false)
+func (h *host) Order(calls []router.Call, at ...shard.ID) {
+	if slices.ContainsFunc(calls, func(call router.Call) bool { return h.client.needsOrder(call, at...) }) {
+		h.client.moveTo(at...)
 	}
+}
+
+// orderHere is router.Host.Order for a request to the node's own shard.
+func (c *Client) orderHere(seg *execute.Segment) {
+	v := c.cfg.Shards.View()
+	if v == nil {
+		return
+	}
+	for call := range callsOfRequest(seg) {
+		if c.needsOrder(call, v.Self) {
+			c.moveTo(v.Self)
+			return
+		}
+	}
+}
+
+// tryOrderHere is router.Host.TryOrder for such a request.
+func (c *Client) tryOrderHere(seg *execute.Segment) bool {
+	v := c.cfg.Shards.View()
+	if v == nil {
+		return true
+	}
+	for call := range callsOfRequest(seg) {
+		if !c.tryOrder(call, v.Self) {
+			return false
+		}
+	}
+	return true
+}
+
+// callsOfRequest returns the calls that the engine gets for a segment.
+func callsOfRequest(seg *execute.Segment) iter.Seq[router.Call] {
+	return func(yield func(router.Call) bool) {
+		for i := range seg.Queue {
+			if q := &seg.Queue[i]; q.IsForEngine() && !yield(queuedCall(q)) {
+				return
+			}
+		}
+		for i := 0; !seg.InExec && i < len(seg.Calls); i++ {
+			if !yield(segmentCall(seg, i)) {
+				return
+			}
+		}
+	}
+}
+
+func (c *Client) tryOrder(call router.Call, at shard.ID) bool {
+	if c.outlets.shareStream(at) || !c.mayPublish(call) {
+		return true
+	}
+	if len(c.outlets) > 0 {
+		return false
+	}
+	c.outlets = c.outlets.with(at) // the first message has nothing to overtake
+	return true
+}
+
+// needsOrder reports whether moveTo must precede a call that runs on one of these shards.
+func (c *Client) needsOrder(call router.Call, at ...shard.ID) bool {
+	if c.outlets.shareStream(at...) || !c.mayPublish(call) {
+		return false
+	}
+	// A script that only other shards have would always count as publishing. A Cluster client expects each shard to have
+	// scripts of its own.
+	fetch, lacks := c.exec.Config.Table.Scripts().FetchCall(call.Args, c.cfg.Engine.Peek)
+	if !lacks || c.SpeaksCluster() {
+		return true
+	}
+	c.ReadVersions(fetch, false)
+	return c.mayPublish(call)
+}
+
+// mayPublish reports whether a call may publish a message that has to be ordered.
+func (c *Client) mayPublish(call router.Call) bool {
+	spec, args := call.Spec.Unwrap(call.Args)
+	switch {
+	case spec.Flags&command.RunsScript != 0:
+		return c.keepsOrder() && c.exec.Config.Table.Scripts().MayPublish(args, c.cfg.Engine.Peek)
+	case spec.OfProgram():
+		return spec.Flags.IsWrite() && c.keepsOrder()
+	}
+	return spec.Flags&command.PubSub != 0 && c.cfg.Entries.Of(spec).Publishes && c.keepsOrder()
+}
+
+// keepsOrder reports whether the client has a connection of its own to several shards, which all know fences.
+func (c *Client) keepsOrder() bool {
+	v := c.cfg.Shards.View()
+	if c.conn == nil || c.traits.Proxied || v == nil || len(v.Map.Shards) < 2 {
+		return false
+	}
+	for i := range v.Reports {
+		if version := v.Reports[i].Version; version != 0 && version < gate.OrderedMessages {
+			return false
+		}
+	}
+	return c.cfg.Node.Version() >= gate.OrderedMessages
 }
 
 // moveTo puts fences between the client's outlets and the next ones.
-func (c *Client) moveTo(next Outlets) {
-	if c.IsInOrder(next) {
+func (c *Client) moveTo(shards ...shard.ID) {
+	next := outlets{}.with(shards...)
+	if len(next) == 0 { // no shard serves the call
 		return
 	}
-	var unfenced Outlets
+	var unfenced outlets
 	for _, from := range c.outlets {
-		if slices.Equal(next, Outlets{from}) {
+		if next.shareStream(from) {
 			continue
 		}
 		// A shard that is down must not stop the others. If that has cost a subscriber a message, it is disconnected.

@@ -51,6 +51,7 @@ func (l local) beginPlan(e *commands.Entry) *shard.View {
 func (l local) runPlan(seg *execute.Segment) error {
 	switch l.plan {
 	case runHere:
+		l.orderHere(seg)
 		return l.exec.Here(seg)
 	case changeUsers:
 		l.conn.Flush() // the change waits for all shards

@@ -195,8 +195,8 @@ func (n *nearShard) Reserve(size int64) bool {
 
 func (n *nearShard) ReserveMax() int64 { return n.room }
 
-func (*nearShard) IsInOrder(router.Call, shard.ID) bool { return true }
-func (*nearShard) Order(shard.ID)                       {}
+func (*nearShard) TryOrder(router.Call, shard.ID) bool { return true }
+func (*nearShard) Order([]router.Call, ...shard.ID)    {}
 
 func (n *nearShard) Visitor() router.Visit {
 	return func(context.Context, shard.ID) (net.Conn, int64, error) {

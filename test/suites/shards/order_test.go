@@ -73,6 +73,22 @@ func (a *announcer) run(calls [][]string, pipelined int) {
 	}
 }
 
+// runWatched publishes the next message in a transaction that watches a spread key, and then one at home.
+func (a *announcer) runWatched() {
+	a.t.Helper()
+	a.sent++
+	for done := false; !done; { // a slot that moves aborts the transaction
+		a.run([][]string{{"WATCH", "c:key"}, {"MULTI"}, {"SET", "c:key", "v"}, {"PUBLISH", "news", strconv.Itoa(a.sent)}}, 1)
+		replies, err := a.Do("EXEC")
+		if err != nil {
+			a.t.Fatal(err)
+		}
+		done = replies != nil
+	}
+	a.sent++
+	a.run([][]string{{"PUBLISH", "news", strconv.Itoa(a.sent)}}, 1)
+}
+
 func listenAt(t *testing.T, at *nodetest.Process) peer {
 	p := connectTo(t, at.Addr)
 	p.expect("SUBSCRIBE news", "[subscribe news 1]")
@@ -107,6 +123,7 @@ func TestOrderAcrossShards(t *testing.T) {
 			a := c.newAnnouncer(t, at)
 			a.run(a.calls(), 1)
 			a.run(a.calls(), 100)
+			a.runWatched()
 			for _, s := range subscribers {
 				if !hearsAll(s, a.sent) {
 					t.Error("a subscriber was disconnected")
@@ -119,32 +136,41 @@ func TestOrderAcrossShards(t *testing.T) {
 
 // TestOrderWhileSlotMoves: the publisher's node may only learn of a move from a redirect.
 func TestOrderWhileSlotMoves(t *testing.T) {
-	scenario.Simulate(t, func(t *testing.T) {
-		c := withCache(1)(t)
-		third := c.Add(1).Nodes[0]
-		slot := strconv.Itoa(int(fsm.Slot([]byte("c:key"))))
-		subscriber := listenAt(t, c.home)
-		a := c.newAnnouncer(t, third)
-		c.cache.Nodes[0].LinkTo(c.home).Delay(20 * time.Millisecond)
-		moved := make(chan error, 1)
-		go func() {
-			var failures []error
-			for _, to := range slices.Repeat([]string{"1", "2"}, 10) {
-				_, err := c.home.Do("SHARD", "MOVE", slot, slot, to)
-				failures = append(failures, err)
-			}
-			moved <- errors.Join(failures...)
-		}()
-		for len(moved) == 0 {
-			a.run(a.calls(), 2)
+	for name, publish := range map[string]func(*announcer){
+		"pipelines": func(a *announcer) { a.run(a.calls(), 2) },
+		"WATCH":     (*announcer).runWatched,
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario.Simulate(t, func(t *testing.T) { testOrderWhileSlotMoves(t, publish) })
+		})
+	}
+}
+
+func testOrderWhileSlotMoves(t *testing.T, publish func(*announcer)) {
+	c := withCache(1)(t)
+	third := c.Add(1).Nodes[0]
+	slot := strconv.Itoa(int(fsm.Slot([]byte("c:key"))))
+	subscriber := listenAt(t, c.home)
+	a := c.newAnnouncer(t, third)
+	c.cache.Nodes[0].LinkTo(c.home).Delay(20 * time.Millisecond)
+	moved := make(chan error, 1)
+	go func() {
+		var failures []error
+		for _, to := range slices.Repeat([]string{"1", "2"}, 10) {
+			_, err := c.home.Do("SHARD", "MOVE", slot, slot, to)
+			failures = append(failures, err)
 		}
-		if err := <-moved; err != nil {
-			t.Fatal(err)
-		}
-		if !hearsAll(subscriber, a.sent) {
-			t.Error("the subscriber was disconnected")
-		}
-	})
+		moved <- errors.Join(failures...)
+	}()
+	for len(moved) == 0 {
+		publish(a)
+	}
+	if err := <-moved; err != nil {
+		t.Fatal(err)
+	}
+	if !hearsAll(subscriber, a.sent) {
+		t.Error("the subscriber was disconnected")
+	}
 }
 
 // TestOrderAcrossShardsAfterFreeze: a node that resumes finds all streams full, and reads them in any order.

@@ -389,9 +389,6 @@ func TestPipelinesEqualSingleCalls(t *testing.T) {
 					if at := firstDifference(want, got); at >= 0 {
 						t.Fatalf("round %d, %q:\nsingle: %.400q\n piped: %.400q", round, g.lines, want[at:], got[at:])
 					}
-					if piped.sharded && round == 0 { // the connection's first message
-						g.barriers++
-					}
 					if limit := 2 + 2*g.barriers; entries > limit && !test.unbounded {
 						t.Fatalf("round %d took %d entries, want at most %d: %q", round, entries, limit, g.lines)
 					}

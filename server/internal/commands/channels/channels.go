@@ -31,8 +31,8 @@ type Client interface {
 	// the call once the other nodes have confirmed it.
 	BeginDelivery() (refusal resp.Reply)
 	ReplyOnDelivery(receivers int)
-	// ForwardMessage executes the call on the home shard, or returns an empty reply if it must run here. Call it after
-	// BeginDelivery, which brings a lagging node's shard map up to date.
+	// ForwardMessage executes a PUBLISH on the home shard, or returns an empty reply once the message may be published
+	// here. Call it after BeginDelivery, which brings a lagging node's shard map up to date.
 	ForwardMessage(args [][]byte) resp.Reply
 
 	// CheckServed redirects the client unless this shard serves the slot of a shard channel.
@@ -162,14 +162,14 @@ func (f *Family) publish(shard bool) commands.Handler[Client] {
 			}
 			return resp.NewInt(1)
 		}
-		refusal := c.BeginDelivery()
-		if shard && !refusal.IsError() {
-			refusal = c.CheckServed(args[1])
-		}
-		if refusal.IsError() {
+		if refusal := c.BeginDelivery(); refusal.IsError() {
 			return refusal
 		}
-		if reply := c.ForwardMessage(args); reply.Kind != resp.None {
+		reply := c.ForwardMessage(args)
+		if shard { // last, because the slot may leave while ForwardMessage waits for a fence
+			reply = c.CheckServed(args[1])
+		}
+		if reply.Kind != resp.None {
 			return reply
 		}
 		count := f.Broker.Publish(fsm.Message{Channel: args[1], Text: args[2], Shard: shard})
