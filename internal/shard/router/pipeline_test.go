@@ -52,7 +52,7 @@ func TestStretches(t *testing.T) {
 		p := s.newPipeline(len(keys), func(i int) Call { return s.calls("INCR " + keys[i])[0] })
 		var stretches []string
 		for ; p.next < len(keys); p.next = p.end {
-			p.plan(s.proxyAt)
+			p.plan(true)
 			stretches = append(stretches, strings.Join(keys[p.next:p.end], " "))
 		}
 		if got := strings.Join(stretches, " | "); got != want {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"redoubt/internal/command"
+	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
 )
 
@@ -130,6 +131,22 @@ func TestBatchEndsAfterASlotThatMayLeave(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%v: %d calls share a request, want %d", c.slots, got, c.want)
+		}
+	}
+}
+
+func TestOwnWritesMayLoseTheirReply(t *testing.T) {
+	run := func(*command.Tx, [][]byte) resp.Reply { return resp.OK }
+	table, err := command.NewTable(
+		command.Spec{Name: "TAKE", Arity: 1, Flags: command.Write, Category: command.CategoryGeneric, Func: run},
+		command.Spec{Name: "LOOK", Arity: 1, Flags: command.ReadOnly, Func: run})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]bool{"TAKE": true, "LOOK": false, "DEL k": false} {
+		args := words(line)
+		if got := mayLose([]Call{{Spec: table.Find(args), Args: args}}); got != want {
+			t.Errorf("%s: %v, want %v", line, got, want)
 		}
 	}
 }

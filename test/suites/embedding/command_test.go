@@ -198,3 +198,48 @@ func othersLearn(t *testing.T, c redis.Conn, dial func() redis.Conn) {
 	do(c, "FILL", "queue", "more")
 	receive(told, "[message __redis__:invalidate [queue]]")
 }
+
+// TestOwnWriteOutlastsOutage: a command of the program may pop, so its connected client must learn the outcome.
+func TestOwnWriteOutlastsOutage(t *testing.T) {
+	t.Parallel()
+	configs := configure(t, 2)
+	var nodes []*redoubt.Node
+	for i := range configs {
+		configs[i].RequestTimeout = time.Second
+		configs[i].Commands = []redoubt.Command{{Name: "TAKE", Arity: 2, Flags: redoubt.Write, Keys: redoubt.KeyAt(1),
+			Func: func(tx *redoubt.Tx, args [][]byte) redoubt.Reply { return tx.Call("LPOP", args[1]) }}}
+		nodes = append(nodes, open(t, configs[i]))
+	}
+	eventually(t, "the queue has a job", func() bool {
+		return text(nodes[0], "EVAL", "redis.call('DEL', 'jobs') return redis.call('RPUSH', 'jobs', 'job')", 0) == "1"
+	})
+	leader := leaderOf(t, nodes)
+	worker, err := redis.Dial("tcp", serve(t, nodes[leader], server.Config{}), redis.DialReadTimeout(time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer worker.Close()
+	eventually(t, "the node serves", func() bool { return flat(worker.Do("LLEN", "jobs")) == "1" })
+
+	if err := nodes[1-leader].Close(); err != nil {
+		t.Fatal(err)
+	}
+	taken := make(chan string, 1)
+	go func() { taken <- flat(worker.Do("TAKE", "jobs")) }()
+	for range 3 { // each takes as long as an ordinary write may wait
+		text(nodes[leader], "SET", "k", "v")
+	}
+	again := configs[1-leader]
+	again.RaftListener = nil
+	open(t, again)
+
+	got := <-taken
+	wantLeft, isKnown := "0", got == "job"
+	if strings.Contains(got, "CLUSTERDOWN") { // the leader had stepped down already
+		wantLeft, isKnown = "1", true
+	}
+	if !isKnown {
+		t.Fatalf("TAKE: %s", got)
+	}
+	eventually(t, "the queue agrees with "+got, func() bool { return text(nodes[leader], "LLEN", "jobs") == wantLeft })
+}

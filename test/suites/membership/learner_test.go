@@ -148,6 +148,29 @@ func TestSubscriberAtOtherSite(t *testing.T) {
 	})
 }
 
+// A learner's subscribers from version 6 have never attended, so later publishers would not wait for them.
+func TestUpgradeDisconnectsSubscribersOfLearner(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		voter := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t))
+		voter.Env = harness.CapAt("6")
+		voter.Start()
+		learner := harness.NewNode(t, 2, "--raft-listen", ports.Cluster.Free(t), "--join", voter.Addr, "--learner")
+		learner.Start()
+		voter.MustWrite("SET", "k", "v")
+		learner.AwaitValue("k", "v")
+		subscriber := harness.Dial(t, learner.Addr)
+		harness.DoAll(t, subscriber, []string{"SUBSCRIBE", "news"})
+		voter.Stop()
+		voter.Env = nil
+		voter.Start()
+		harness.Nodes{voter, learner}.AwaitNewestVersion(t)
+		voter.MustDo("PUBLISH", "news", "unawaited")
+		if got, err := subscriber.Receive(); err == nil {
+			t.Errorf("the subscriber is still connected, and got %v", got)
+		}
+	})
+}
+
 // awaitLeads keeps the log growing, so that a node is not judged by a few slow syncs of a busy machine.
 func awaitLeads(t *testing.T, p *harness.Node) {
 	t.Helper()

@@ -78,7 +78,7 @@ func TestUnprotectedNodeOpensRaftPortForPeers(t *testing.T) {
 }
 
 // startExposedPair starts two members without protected mode or a secret, as two containers would be.
-func startExposedPair(t *testing.T) (first, second *harness.Node) {
+func startExposedPair(t *testing.T, secondArgs ...string) (first, second *harness.Node) {
 	t.Helper()
 	start := func(args ...string) *harness.Node {
 		p, raft := newExposed(t, args...)
@@ -88,7 +88,7 @@ func startExposedPair(t *testing.T) (first, second *harness.Node) {
 		return p
 	}
 	first = start()
-	return first, start("--join", first.Addr)
+	return first, start(append(secondArgs, "--join", first.Addr)...)
 }
 
 func TestOpenRaftPortPreventsPassword(t *testing.T) {
@@ -115,6 +115,20 @@ func TestOpenRaftPortPreventsPassword(t *testing.T) {
 	second.Env = withoutSecret
 	second.Start()
 	harness.MustRun(t, "call", "--addr", second.Addr, "--password", "secret", "PING")
+}
+
+// TestRemovedPasswordStopsNoNode has a node whose own data still holds the password.
+func TestRemovedPasswordStopsNoNode(t *testing.T) {
+	t.Parallel()
+	first, second := startExposedPair(t, "--learner")
+	first.RestartWith(withoutSecret)
+	first.MustWrite("CONFIG", "SET", "requirepass", "secret")
+	harness.AwaitLine(second, "will not start again")
+	second.Stop()
+	harness.MustRun(t, "call", "--addr", first.Addr, "--password", "secret", "CONFIG", "SET", "requirepass", "")
+	second.Start()
+	second.MustWrite("SET", "k", "later")
+	second.AwaitValue("k", "later")
 }
 
 func TestPasswordKeepsRaftPortClosed(t *testing.T) {

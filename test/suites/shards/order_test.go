@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"redoubt/fsm"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
+	"redoubt/test/shardtest"
 	"redoubt/test/tier"
 )
 
@@ -28,12 +30,13 @@ type announcer struct {
 }
 
 func (c cacheCluster) newAnnouncer(t *testing.T, at *nodetest.Process) *announcer {
+	c.home.MustDo("SHARD", "SPLIT-KEYS", "ON")
 	at.MustDo("FUNCTION", "LOAD", "REPLACE",
 		"#!lua name=order\nredis.register_function('announce', function(KEYS, ARGV) "+announce+" end)")
 	return &announcer{peer: connectTo(t, at.Addr), digest: fmt.Sprint(at.MustDo("SCRIPT", "LOAD", announce))}
 }
 
-// calls returns one round of calls. Each message is on another shard than the one before it.
+// calls returns one round of calls. Nearly each message is on another shard than the one before it.
 func (a *announcer) calls() (calls [][]string) {
 	next := func() string {
 		a.sent++
@@ -53,6 +56,8 @@ func (a *announcer) calls() (calls [][]string) {
 		{"MULTI"}, {"GET", "c:key"}, {"PUBLISH", "news", next()}, {"EXEC"},
 		{"EVAL", announceAny, "1", "c:key", next(), "PUBLISH"},
 		{"FCALL", "announce", "1", "home", next()},
+		{"MULTI"}, {"SET", "c:other", "v"}, {"EVAL", announce, "1", "c:key", next()}, {"EXEC"}, // is split
+		{"EVAL", announce, "0", next()},
 	}
 }
 
@@ -171,6 +176,71 @@ func testOrderWhileSlotMoves(t *testing.T, publish func(*announcer)) {
 	if !hearsAll(subscriber, a.sent) {
 		t.Error("the subscriber was disconnected")
 	}
+}
+
+// TestOrderOfClosedClient: the writes of a client that has left are executed, so they need their fences too.
+func TestOrderOfClosedClient(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := withCache(3)(t)
+		followers := c.cache.Cluster().Followers()
+		subscriber := listenAt(t, followers[0])
+		c.home.LinkTo(followers[0]).Delay(50 * time.Millisecond)
+		a := c.newAnnouncer(t, followers[1])
+		var input []byte
+		for _, call := range a.calls() {
+			input = append(input, nodetest.Command(call...)...)
+		}
+		if _, err := a.Write(input); err != nil {
+			t.Fatal(err)
+		}
+		a.Close()
+		if !hearsAll(subscriber, a.sent) {
+			t.Error("the subscriber was disconnected")
+		}
+	})
+}
+
+// TestOrderAcrossHandback: the node that takes a relayed client back does not know where it has published.
+func TestOrderAcrossHandback(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := shardtest.NewShards(t, "")
+		home := c.Prepare(3)
+		behind := home.Nodes[2]
+		filter := home.Cluster().FilterLog(behind)
+		home.Start()
+		home.Cluster().AwaitCaughtUp()
+		behind.Stop()
+		filter.Withhold()
+		home.MustDo("SHARD", "SPREAD", "0", "c:")
+		home.MustDo("SHARD", "BALANCE", "OFF")
+		cache := c.Add(3)
+		home.MustDo("SHARD", "MOVE", "0", "16383", "2")
+		behind.Start()
+		awaitRelaying := func(want bool) {
+			nodetest.Eventually(t, fmt.Sprint("relaying is ", want), func() bool {
+				info, err := behind.Do("INFO", "clients")
+				return err == nil && want != strings.Contains(fmt.Sprint(info), "relayed_clients:0")
+			})
+		}
+		awaitRelaying(true)
+		a := announcer{peer: connectTo(t, behind.Addr)}
+		far := home.Nodes[0]
+		if far == home.Leader() { // which serves the relayed client
+			far = home.Nodes[1]
+		}
+		subscriber := listenAt(t, far)
+		a.run([][]string{{"PUBLISH", "news", "1"}}, 1)
+		for _, p := range cache.Nodes {
+			p.LinkTo(far).Delay(time.Second)
+		}
+		a.run([][]string{{"EVAL", announce, "1", "c:key", "2"}}, 1)
+		filter.Release()
+		awaitRelaying(false)
+		a.run([][]string{{"PUBLISH", "news", "3"}}, 1)
+		if !hearsAll(subscriber, 3) {
+			t.Error("the subscriber was disconnected")
+		}
+	})
 }
 
 // TestOrderAcrossShardsAfterFreeze: a node that resumes finds all streams full, and reads them in any order.
