@@ -33,7 +33,7 @@ func (c Call) keepsPlace() bool {
 // doAtHome executes a call at the home shard.
 func (c *Client) doAtHome(call Call) resp.Reply {
 	if c.view().Self == shard.Home {
-		return c.host.Do([]Call{call})[0]
+		return c.doHere(call)
 	}
 	for retry := newBackoff(); ; {
 		reply := c.ask(shard.Home, call)

@@ -288,6 +288,13 @@ func (c *Client) ask(to shard.ID, call Call) resp.Reply {
 	return withoutForgedCause(call, c.receive(p, call, ids))
 }
 
+// doHere is ask for the node's own shard.
+func (c *Client) doHere(call Call) resp.Reply {
+	calls := []Call{call}
+	c.host.Order(calls, c.view().Self)
+	return c.host.Do(calls)[0]
+}
+
 // receive returns the reply to a call that was sent alone.
 func (c *Client) receive(p *proxy, call Call, ids popIDs) resp.Reply {
 	reply := c.readPop(p, ids)
@@ -345,11 +352,7 @@ func (c *Client) Do(call Call) (reply resp.Reply) {
 	defer c.NoteOutcome(&call, &reply)
 	scope, _ := c.scope(call)
 	retry := newBackoff()
-	here := func() resp.Reply {
-		calls := []Call{call}
-		c.host.Order(calls, c.view().Self)
-		return c.host.Do(calls)[0]
-	}
+	here := func() resp.Reply { return c.doHere(call) }
 	switch {
 	case scope == BySlot:
 		var last uint16

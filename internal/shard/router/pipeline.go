@@ -168,9 +168,13 @@ func (p *pipeline) plan(mayWait bool) {
 		if p.refuse(s, to) {
 			continue
 		}
-		// A fence only follows the messages of calls that have been answered, so it begins a stretch.
-		if !p.client.orderStep(s, to, mayWait && p.end == p.next) {
-			return
+		if !p.client.tryOrder(s, to) {
+			if !mayWait || p.end > p.next { // a fence only follows the messages of calls that have been answered
+				return
+			}
+			p.client.host.Order(s.all(), to)
+			v = p.client.view() // a move may have begun meanwhile
+			p.view = v
 		}
 		s.leg = p.legTo(to)
 		isNew := s.leg == len(p.legs)

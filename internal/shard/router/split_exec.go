@@ -92,15 +92,15 @@ func (c *Client) nextBundles(parts []*part, written map[uint16]bool) (bundles []
 
 // runBundles makes one attempt at each bundle, and reports whether it has answered any.
 func (c *Client) runBundles(bundles []*bundle) (answered bool) {
-	var calls []Call
+	var calls [][]Call
 	var shards []shard.ID
 	for _, b := range bundles {
-		calls = append(calls, callsOf(b.parts)...)
+		calls = append(calls, callsOf(b.parts))
 		shards = append(shards, b.to)
 	}
-	c.host.Order(calls, shards...)
-	for _, b := range bundles {
-		b.await = c.startBundle(b.to, callsOf(b.parts))
+	c.host.Order(slices.Concat(calls...), shards...)
+	for i, b := range bundles {
+		b.await = c.startBundle(b.to, calls[i])
 	}
 	for _, b := range bundles {
 		var replies []resp.Reply

@@ -95,16 +95,12 @@ func (c *Client) placeOf(s *step, v *shard.View) uint16 {
 	return nowhere
 }
 
-// orderStep is Host.Order for a step if mayWait is set, and otherwise Host.TryOrder.
-func (c *Client) orderStep(s *step, at shard.ID, mayWait bool) bool {
+// tryOrder is Host.TryOrder for a step.
+func (c *Client) tryOrder(s *step, at shard.ID) bool {
 	for i := range s.calls() {
-		if c.host.TryOrder(s.call(i), at) {
-			continue
+		if !c.host.TryOrder(s.call(i), at) {
+			return false
 		}
-		if mayWait {
-			c.host.Order(s.all(), at)
-		}
-		return mayWait
 	}
 	return true
 }
@@ -172,6 +168,7 @@ func (c *Client) doAlone(s *step) resp.Reply {
 	}
 	var here resp.Reply
 	replies, whole := c.Exec(Transaction{Calls: s.queue, Here: func() (moved bool) {
+		c.host.Order(s.queue, c.view().Self)
 		here = execReply(c.host.Transact(s.queue))
 		return isMoved(&here)
 	}})

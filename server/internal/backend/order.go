@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 
+	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
@@ -103,7 +104,7 @@ func (c *Client) tryOrder(call router.Call, at shard.ID) bool {
 	if c.outlets.shareStream(at) || !c.mayPublish(call) {
 		return true
 	}
-	if len(c.outlets) > 0 {
+	if _, mustFetch := c.fetchCall(call); mustFetch || len(c.outlets) > 0 {
 		return false
 	}
 	c.outlets = c.outlets.with(at) // the first message has nothing to overtake
@@ -115,14 +116,19 @@ func (c *Client) needsOrder(call router.Call, at ...shard.ID) bool {
 	if c.outlets.shareStream(at...) || !c.mayPublish(call) {
 		return false
 	}
-	// A script that only other shards have would always count as publishing. A Cluster client expects each shard to have
-	// scripts of its own.
-	fetch, lacks := c.exec.Config.Table.Scripts().FetchCall(call.Args, c.cfg.Engine.Peek)
-	if !lacks || c.SpeaksCluster() {
+	fetch, mustFetch := c.fetchCall(call)
+	if !mustFetch {
 		return true
 	}
 	c.ReadVersions(fetch, false)
 	return c.mayPublish(call)
+}
+
+// fetchCall returns the read that gets a script from the other shards. It would otherwise always count as publishing. A
+// Cluster client expects each shard to have scripts of its own.
+func (c *Client) fetchCall(call router.Call) (fetch fsm.Call, needed bool) {
+	fetch, lacks := c.exec.Config.Table.Scripts().FetchCall(call.Args, c.cfg.Engine.Peek)
+	return fetch, lacks && !c.SpeaksCluster()
 }
 
 // mayPublish reports whether a call may publish a message that has to be ordered.

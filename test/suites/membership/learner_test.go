@@ -2,7 +2,9 @@ package membership_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"regexp"
@@ -165,8 +167,8 @@ func TestUpgradeDisconnectsSubscribersOfLearner(t *testing.T) {
 		voter.Start()
 		harness.Nodes{voter, learner}.AwaitNewestVersion(t)
 		voter.MustDo("PUBLISH", "news", "unawaited")
-		if got, err := subscriber.Receive(); err == nil {
-			t.Errorf("the subscriber is still connected, and got %v", got)
+		if got, err := subscriber.Receive(); !errors.Is(err, io.EOF) {
+			t.Errorf("the subscriber got %v, %v, want a closed connection", got, err)
 		}
 	})
 }

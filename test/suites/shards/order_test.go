@@ -178,6 +178,30 @@ func testOrderWhileSlotMoves(t *testing.T, publish func(*announcer)) {
 	}
 }
 
+// TestOrderWithoutRule covers the calls that run at the home shard although they have no keys.
+func TestOrderWithoutRule(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := shardtest.StartShards(t, "", 2, 3)
+		c.AwaitBalanced()
+		followers := c.Home().Cluster().Followers()
+		subscriber := listenAt(t, followers[0])
+		for _, p := range c.Shard(2).Nodes {
+			p.LinkTo(followers[0]).Delay(50 * time.Millisecond)
+		}
+		a := announcer{peer: connectTo(t, followers[1].Addr)}
+		key := c.KeyOf(c.Shard(2), "key")
+		a.run([][]string{
+			{"SESSION", "OPEN", "session"},
+			{"EVAL", announce, "1", key, "1"}, {"ONCE", "session", "1", "0", "EVAL", announce, "0", "2"},
+			{"EVAL", announce, "1", key, "3"}, {"EVAL", announce, "0", "4"},
+			{"EVAL", announce, "1", key, "5"}, {"PUBLISH", "news", "6"},
+		}, 1)
+		if !hearsAll(subscriber, 6) {
+			t.Error("the subscriber was disconnected")
+		}
+	})
+}
+
 // TestOrderOfClosedClient: the writes of a client that has left are executed, so they need their fences too.
 func TestOrderOfClosedClient(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
