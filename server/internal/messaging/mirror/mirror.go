@@ -218,14 +218,20 @@ func (m *Mirror) Subscribe(kind pubsub.Kind, names [][]byte) {
 // messages have been delivered to the client.
 func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	m.changing.Lock()
-	defer m.changing.Unlock()
 	m.extend()
 	call := newCall(unsubscribeWords[kind], names)
 	m.mu.Lock()
 	m.ending = call
 	m.mu.Unlock()
 	m.changeAll(call)
-	m.Drain() // the confirmation travels in the stream of the own shard, and would overtake what the others hold
+	m.changing.Unlock()
+
+	// The confirmation travels in the stream of the own shard, and would overtake what the others hold. The subscriptions
+	// still count until then, so that a gap before those messages disconnects the client.
+	m.Drain()
+
+	m.changing.Lock()
+	defer m.changing.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ending = nil
@@ -240,12 +246,12 @@ func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 // SyncHome waits until the client has been sent every message that the home shard has acknowledged.
 func (m *Mirror) SyncHome() {
 	m.changing.Lock()
-	defer m.changing.Unlock()
 	for _, g := range m.groups {
 		if g.shard == shard.Home && g.stamped {
 			g.askPrimary([]byte(VerbPosition))
 		}
 	}
+	m.changing.Unlock()
 	m.Drain()
 }
 
