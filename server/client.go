@@ -5,6 +5,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/load"
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/emulation"
@@ -120,7 +121,12 @@ func (c handlerClient) BeginDelivery() resp.Reply {
 }
 
 func (c handlerClient) ForwardMessage(args [][]byte) resp.Reply {
-	return c.Backends.ForwardMessage(args)
+	reply := c.Backends.ForwardMessage(args)
+	// A kill ends the fence that this message may need. A transaction is finished nevertheless, since it has written.
+	if reply.Kind == resp.None && c.IsKilled() && !c.InExec() {
+		return c.failures.Reply(nodeinfo.ErrAbandoned)
+	}
+	return reply
 }
 
 func (c handlerClient) ReplyOnDelivery(receivers int) {

@@ -92,7 +92,7 @@ func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int
 	s.runHandler(first, &calls[0].Args)
 	n := 1
 	alone := first.Slow || s.Subs.Monitoring.Load() // MONITOR shows each call after its reply
-	for ; !alone && n < len(calls) && !s.Leaving && !s.Multi.Open; n++ {
+	for ; !alone && n < len(calls) && !s.Leaving && !s.IsKilled() && !s.Multi.Open; n++ {
 		next, _ := s.admit(calls[n].Args)
 		if next == nil || !next.Handled || next.Slow || next.Subscribes != first.Subscribes || s.isPaused(next) ||
 			s.isForwarded(next) {

@@ -59,6 +59,8 @@ type Frontend interface {
 	// AwaitMemory waits until memory for replies of this size is reserved. It returns false if the client has
 	// disconnected.
 	AwaitMemory(bytes int64) bool
+	// IsKilled reports whether the server has ended the client by force.
+	IsKilled() bool
 	// Dismiss prevents the client's remaining calls from being executed.
 	Dismiss()
 	// KeepReplies accounts for the replies to a request, which are about to be emitted.
@@ -183,6 +185,10 @@ func mustRepeat(err error) bool {
 // attempt charges a signed request and executes it once. Unless whole is set, trailing calls may be left unanswered:
 // see quota.AnsweredCalls.
 func (c *Client) attempt(req *fsm.Request, whole bool) error {
+	// A kill also ends the client's calls and fences at other shards, which this request must not overtake.
+	if req.Internal.Origin != nil && c.Front.IsKilled() {
+		return c.settle(req, nodeinfo.ErrAbandoned)
+	}
 	charge, err := c.Account.Charge(req, whole)
 	if err == nil {
 		err = c.Config.Engine.do(req)

@@ -140,6 +140,9 @@ func (s *Standalone) Attention() load.Attention {
 	return load.Indifferent
 }
 
+// IsKilled is part of Frontend.
+func (s *Standalone) IsKilled() bool { return false }
+
 // Backlog is part of Frontend.
 func (s *Standalone) Backlog() load.Backlog {
 	b := load.Backlog{Admitted: s.queued.Load()}

@@ -36,12 +36,15 @@ func (c cacheCluster) newAnnouncer(t *testing.T, at *nodetest.Process) *announce
 	return &announcer{peer: connectTo(t, at.Addr), digest: fmt.Sprint(at.MustDo("SCRIPT", "LOAD", announce))}
 }
 
+// number returns the text of the next message.
+func (a *announcer) number() string {
+	a.sent++
+	return strconv.Itoa(a.sent)
+}
+
 // calls returns one round of calls. Nearly each message is on another shard than the one before it.
 func (a *announcer) calls() (calls [][]string) {
-	next := func() string {
-		a.sent++
-		return strconv.Itoa(a.sent)
-	}
+	next := a.number
 	return [][]string{
 		{"EVAL", announce, "1", "c:key", next()},
 		{"PUBLISH", "news", next()},
@@ -61,15 +64,22 @@ func (a *announcer) calls() (calls [][]string) {
 	}
 }
 
+func (a *announcer) sendAll(calls [][]string) {
+	a.t.Helper()
+	var input []byte
+	for _, call := range calls {
+		input = append(input, nodetest.Command(call...)...)
+	}
+	if _, err := a.Write(input); err != nil {
+		a.t.Fatal(err)
+	}
+}
+
 // run sends calls in pipelines of a given length.
 func (a *announcer) run(calls [][]string, pipelined int) {
 	a.t.Helper()
 	for pipeline := range slices.Chunk(calls, pipelined) {
-		for _, call := range pipeline {
-			if err := a.Send(call...); err != nil {
-				a.t.Fatal(err)
-			}
-		}
+		a.sendAll(pipeline)
 		for _, call := range pipeline {
 			if _, err := a.Receive(); err != nil {
 				a.t.Fatalf("%q: %v", call, err)
@@ -81,17 +91,16 @@ func (a *announcer) run(calls [][]string, pipelined int) {
 // runWatched publishes the next message in a transaction that watches a spread key, and then one at home.
 func (a *announcer) runWatched() {
 	a.t.Helper()
-	a.sent++
+	queue := [][]string{{"WATCH", "c:key"}, {"MULTI"}, {"SET", "c:key", "v"}, {"PUBLISH", "news", a.number()}}
 	for done := false; !done; { // a slot that moves aborts the transaction
-		a.run([][]string{{"WATCH", "c:key"}, {"MULTI"}, {"SET", "c:key", "v"}, {"PUBLISH", "news", strconv.Itoa(a.sent)}}, 1)
+		a.run(queue, 1)
 		replies, err := a.Do("EXEC")
 		if err != nil {
 			a.t.Fatal(err)
 		}
 		done = replies != nil
 	}
-	a.sent++
-	a.run([][]string{{"PUBLISH", "news", strconv.Itoa(a.sent)}}, 1)
+	a.run([][]string{{"PUBLISH", "news", a.number()}}, 1)
 }
 
 func listenAt(t *testing.T, at *nodetest.Process) peer {
@@ -105,15 +114,20 @@ func listenAt(t *testing.T, at *nodetest.Process) peer {
 func hearsAll(p peer, last int) bool {
 	p.t.Helper()
 	for n := 1; n <= last; n++ {
-		switch got := p.next(); got {
-		case "closed":
+		got := p.next()
+		if got == "closed" {
 			return false
-		case fmt.Sprintf("[message news %d]", n), fmt.Sprintf("[smessage c:news %d]", n):
-		default:
-			p.t.Fatalf("got %s, want message %d", got, n)
 		}
+		wantMessage(p, got, n)
 	}
 	return true
+}
+
+func wantMessage(p peer, got string, n int) {
+	p.t.Helper()
+	if got != fmt.Sprintf("[message news %d]", n) && got != fmt.Sprintf("[smessage c:news %d]", n) {
+		p.t.Fatalf("got %s, want message %d", got, n)
+	}
 }
 
 // TestOrderAcrossShards delays the other shard's messages on their way to one node.
@@ -210,18 +224,73 @@ func TestOrderOfClosedClient(t *testing.T) {
 		subscriber := listenAt(t, followers[0])
 		c.home.LinkTo(followers[0]).Delay(50 * time.Millisecond)
 		a := c.newAnnouncer(t, followers[1])
-		var input []byte
-		for _, call := range a.calls() {
-			input = append(input, nodetest.Command(call...)...)
-		}
-		if _, err := a.Write(input); err != nil {
-			t.Fatal(err)
-		}
+		a.sendAll(a.calls())
 		a.Close()
 		if !hearsAll(subscriber, a.sent) {
 			t.Error("the subscriber was disconnected")
 		}
 	})
+}
+
+// TestOrderOfKilledClient kills a publisher at each moment of a pipeline. Its messages must end, without a gap.
+func TestOrderOfKilledClient(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		const delay = 10 * time.Millisecond
+		c := withCache(3)(t)
+		far := c.cache.Cluster().Followers()[0]
+		c.home.LinkTo(far).Delay(5 * delay)
+		for _, p := range c.cache.Nodes {
+			p.LinkTo(c.home).Delay(delay)
+		}
+		time.Sleep(time.Minute) // a new shard delays its messages
+		subscribers := []peer{listenAt(t, far), listenAt(t, c.home)}
+		for _, at := range []*nodetest.Process{c.home, c.cache.Cluster().Followers()[1]} {
+			for moment := range 100 {
+				a := c.newAnnouncer(t, at)
+				id := a.ask("CLIENT ID")
+				handled := [][]string{{"SPUBLISH", "c:news", a.number()}, {"PUBLISH", "news", a.number()}}
+				a.sendAll(append(handled, a.calls()...))
+				time.Sleep(time.Duration(moment) * delay)
+				at.MustDo("CLIENT", "KILL", "ID", id)
+				time.Sleep(time.Second)
+				c.home.MustDo("PUBLISH", "news", "end")
+				for _, s := range subscribers {
+					for n, got := 1, s.next(); got != "[message news end]"; n, got = n+1, s.next() {
+						wantMessage(s, got, n)
+					}
+				}
+			}
+		}
+	})
+}
+
+// TestSubscribedPublisherAwaitsNoTimeout has a reply wait for a message that is held behind a gap.
+func TestSubscribedPublisherAwaitsNoTimeout(t *testing.T) {
+	for _, last := range []string{"PUBLISH news 3", "UNSUBSCRIBE news"} {
+		scenario.Simulate(t, func(t *testing.T) {
+			c := withCache(1)(t)
+			third, cache := c.Add(1).Nodes[0], c.cache.Nodes[0]
+			both := connectTo(t, third.Addr)
+			both.ask("HELLO 3")
+			both.expect("SUBSCRIBE news", "[subscribe news 1]")
+			cache.LinkTo(third).Cut()
+			a := announcer{peer: connectTo(t, c.home.Addr)}
+			a.run([][]string{{"EVAL", announce, "1", "c:key", "1"}, {"PUBLISH", "news", "2"}}, 1)
+			cache.Kill()
+			cache.LinkTo(third).Reset()
+			cache.LinkTo(third).Heal()
+			begun := time.Now()
+			both.send(last)
+			time.Sleep(time.Second)
+			cache.Start()
+			if got := both.next(); got != "closed" {
+				t.Errorf("%s: got %s, although the first message is lost", last, got)
+			}
+			if took := time.Since(begun); took > 5*time.Second { // on the fake clock
+				t.Errorf("%s: the client has waited %v", last, took)
+			}
+		})
+	}
 }
 
 // TestOrderAcrossHandback: the node that takes a relayed client back does not know where it has published.

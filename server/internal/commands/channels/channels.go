@@ -166,7 +166,7 @@ func (f *Family) publish(shard bool) commands.Handler[Client] {
 			return refusal
 		}
 		reply := c.ForwardMessage(args)
-		if shard { // last, because the slot may leave while ForwardMessage waits for a fence
+		if shard && reply.Kind == resp.None { // last, because the slot may leave while ForwardMessage waits for a fence
 			reply = c.CheckServed(args[1])
 		}
 		if reply.Kind != resp.None {
