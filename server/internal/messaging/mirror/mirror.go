@@ -218,20 +218,16 @@ func (m *Mirror) Subscribe(kind pubsub.Kind, names [][]byte) {
 // messages have been delivered to the client.
 func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	m.changing.Lock()
+	defer m.changing.Unlock()
 	m.extend()
 	call := newCall(unsubscribeWords[kind], names)
 	m.mu.Lock()
 	m.ending = call
 	m.mu.Unlock()
 	m.changeAll(call)
-	m.changing.Unlock()
-
 	// The confirmation travels in the stream of the own shard, and would overtake what the others hold. The subscriptions
 	// still count until then, so that a gap before those messages disconnects the client.
-	m.Drain()
-
-	m.changing.Lock()
-	defer m.changing.Unlock()
+	m.drainLocked()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ending = nil
@@ -246,13 +242,23 @@ func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 // SyncHome waits until the client has been sent every message that the home shard has acknowledged.
 func (m *Mirror) SyncHome() {
 	m.changing.Lock()
+	defer m.changing.Unlock()
 	for _, g := range m.groups {
 		if g.shard == shard.Home && g.stamped {
 			g.askPrimary([]byte(VerbPosition))
 		}
 	}
-	m.changing.Unlock()
-	m.Drain()
+	m.drainLocked()
+}
+
+// drainLocked is Drain for a caller that holds changing. It releases that lock while it waits, because the held messages
+// may need a lost group to be replaced.
+func (m *Mirror) drainLocked() {
+	if len(m.merger.newestHeld()) > 0 {
+		m.changing.Unlock()
+		defer m.changing.Lock()
+		m.Drain()
+	}
 }
 
 func (m *Mirror) changeAll(call [][]byte) {
@@ -382,7 +388,8 @@ func (g *proxyGroup) catchUp(majority int) error {
 		if !p.hasChanged() {
 			return errTooFew
 		}
-		if !p.complete || g.withheld {
+		// The witness knows nothing of the subscriptions that are ending, whose held messages have yet to be delivered.
+		if !p.complete || g.withheld || g.subscriber.ending != nil {
 			return errMissed
 		}
 	}

@@ -205,8 +205,7 @@ func (m *merger) newestHeld() (newest []*heldFence) {
 	return newest
 }
 
-// Drain waits until the client has been sent the messages that are held now. The caller must not hold Mirror.changing,
-// because they may wait for the end of a gap.
+// Drain waits until the client has been sent the messages that are held now.
 func (m *Mirror) Drain() {
 	for _, h := range m.merger.newestHeld() {
 		await.Receive(m.ctx, h.passed)
