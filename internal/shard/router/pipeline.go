@@ -173,8 +173,10 @@ func (p *pipeline) plan(mayWait bool) {
 				return
 			}
 			p.client.host.Order(s.all(), to)
-			v = p.client.view() // a move may have begun meanwhile
+			// A move may have begun meanwhile. If it has even ended, later calls on this slot would take another leg.
+			v = p.client.view()
 			p.view = v
+			alone = true
 		}
 		s.leg = p.legTo(to)
 		isNew := s.leg == len(p.legs)

@@ -61,6 +61,37 @@ func TestStretches(t *testing.T) {
 	}
 }
 
+// movingShard is a thirdShard that learns during its first fence that the home has got the slot of a.
+type movingShard struct {
+	thirdShard
+	fenced *bool
+}
+
+func (h movingShard) View() *shard.View {
+	v := h.thirdShard.View()
+	if *h.fenced {
+		moved := viewOf(3, slots.Count)
+		moved.Map.Placement = v.Map.Placement
+		return moved
+	}
+	return v
+}
+
+func (h movingShard) TryOrder(Call, shard.ID) bool { return *h.fenced }
+func (h movingShard) Order([]Call, ...shard.ID)    { *h.fenced = true }
+
+func TestSlotThatMovesDuringFenceKeepsOneLeg(t *testing.T) {
+	s := newThirdShard(t, 0)
+	node := movingShard{thirdShard{stageHost: stageHost{s}}, new(false)}
+	s.shards = node
+	s.host = node
+	p := s.newPipeline(2, func(int) Call { return s.calls("INCR a")[0] })
+	p.plan(true)
+	if p.end != 1 {
+		t.Errorf("the second call could overtake the first, with the legs %+v", p.legs)
+	}
+}
+
 func TestAllLegsAreSentBeforeAReplyIsRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newThirdShard(t, 0)
