@@ -122,8 +122,9 @@ func (c handlerClient) BeginDelivery() resp.Reply {
 
 func (c handlerClient) ForwardMessage(args [][]byte) resp.Reply {
 	reply := c.Backends.ForwardMessage(args)
-	// A kill ends the fence that this message may need. A transaction is finished nevertheless, since it has written.
-	if reply.Kind == resp.None && c.IsKilled() && !c.InExec() {
+	// A kill ends the fence that this message may need. A transaction that has written is finished nevertheless.
+	hasWritten := c.InExec() && c.Multi.Writes
+	if reply.Kind == resp.None && c.IsKilled() && !hasWritten {
 		return c.failures.Reply(nodeinfo.ErrAbandoned)
 	}
 	return reply

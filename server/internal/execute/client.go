@@ -185,7 +185,8 @@ func mustRepeat(err error) bool {
 // attempt charges a signed request and executes it once. Unless whole is set, trailing calls may be left unanswered:
 // see quota.AnsweredCalls.
 func (c *Client) attempt(req *fsm.Request, whole bool) error {
-	// A kill also ends the client's calls and fences at other shards, which this request must not overtake.
+	// A kill also ends the client's calls and fences at other shards, which this request must not overtake. The
+	// request of a handler has no origin, and may have to finish what the handler has begun, as in MIGRATE.
 	if req.Internal.Origin != nil && c.Front.IsKilled() {
 		return c.settle(req, nodeinfo.ErrAbandoned)
 	}

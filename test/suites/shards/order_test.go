@@ -248,7 +248,10 @@ func TestOrderOfKilledClient(t *testing.T) {
 			for moment := range 100 {
 				a := c.newAnnouncer(t, at)
 				id := a.ask("CLIENT ID")
-				handled := [][]string{{"SPUBLISH", "c:news", a.number()}, {"PUBLISH", "news", a.number()}}
+				handled := [][]string{
+					{"SPUBLISH", "c:news", a.number()}, {"PUBLISH", "news", a.number()},
+					{"MULTI"}, {"SPUBLISH", "c:news", a.number()}, {"PUBLISH", "news", a.number()}, {"EXEC"},
+				}
 				a.sendAll(append(handled, a.calls()...))
 				time.Sleep(time.Duration(moment) * delay)
 				at.MustDo("CLIENT", "KILL", "ID", id)
