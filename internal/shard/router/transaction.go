@@ -79,8 +79,8 @@ type Transaction struct {
 	Streamed bool
 	// Bound means that only the node's own shard can execute the transaction, since it logs in or changes users.
 	Bound bool
-	// Here executes the transaction on the local shard, and orders its messages. It returns true if it could not because
-	// the slot has moved.
+	// Here executes the transaction on the local shard, and orders its messages. It returns true if it could not
+	// because the slot has moved.
 	Here func() (moved bool)
 }
 

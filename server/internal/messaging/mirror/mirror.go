@@ -225,8 +225,8 @@ func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	m.ending = call
 	m.mu.Unlock()
 	m.changeAll(call)
-	// The confirmation travels in the stream of the own shard, and would overtake what the others hold. The subscriptions
-	// still count until then, so that a gap before those messages disconnects the client.
+	// The confirmation travels in the stream of the own shard, and would overtake what the others hold. The
+	// subscriptions still count until then, so that a gap before those messages disconnects the client.
 	m.drainLocked()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -251,8 +251,8 @@ func (m *Mirror) SyncHome() {
 	m.drainLocked()
 }
 
-// drainLocked is Drain for a caller that holds changing. It releases that lock while it waits, because the held messages
-// may need a lost group to be replaced.
+// drainLocked is Drain for a caller that holds changing. It releases that lock while it waits, because the held
+// messages may need a lost group to be replaced.
 func (m *Mirror) drainLocked() {
 	if len(m.merger.newestHeld()) > 0 {
 		m.changing.Unlock()
