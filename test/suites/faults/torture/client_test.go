@@ -145,7 +145,7 @@ func (op *operation) outcome() []string {
 // that clients may see" in docs/reference/errors.md, and nodeinfo.ErrorReply.
 func notExecuted(reply string) bool {
 	return strings.HasPrefix(reply, "!CLUSTERDOWN ") || strings.HasPrefix(reply, "!LOADING ") ||
-		strings.HasPrefix(reply, "!EXECABORT ") ||
+		strings.HasPrefix(reply, "!EXECABORT ") || strings.HasPrefix(reply, "!BUSY ") ||
 		slotsMove && strings.HasPrefix(reply, "!TRYAGAIN ") || reply == "!ERR Server is shutting down"
 }
 
