@@ -333,6 +333,9 @@ func (c *Client) Forward(call Call, here func() resp.Reply) resp.Reply {
 // Fence executes VerbFence at another shard. A repeated fence is harmless, so a lost reply is retried.
 func (c *Client) Fence(at shard.ID, fence []byte) resp.Reply {
 	for retry := newBackoff(); ; {
+		if c.view().Map.Shard(at) == nil { // it was removed, and waiting would use up the time of the call that follows
+			return errUnserved
+		}
 		p, reply := c.proxyAt(at)
 		if p != nil {
 			c.send(p, Begin{}, control(VerbFence, fence))

@@ -92,6 +92,32 @@ func TestSlotThatMovesDuringFenceKeepsOneLeg(t *testing.T) {
 	}
 }
 
+// leavingShard is a thirdShard that learns at some time that shard 2 was removed.
+type leavingShard struct {
+	thirdShard
+	removal time.Time
+}
+
+func (h leavingShard) View() *shard.View {
+	v := h.thirdShard.View()
+	if time.Now().After(h.removal) {
+		v.Map.Shards = slices.Delete(v.Map.Shards, 1, 2)
+	}
+	return v
+}
+
+func TestFenceEndsWithItsShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newThirdShard(t, 2)
+		node := leavingShard{thirdShard{stageHost{s}, 2}, time.Now().Add(s.timeout / 10)}
+		s.shards = node
+		begun := time.Now()
+		if reply := s.Fence(2, nil); !reply.IsError() || time.Since(begun) >= s.timeout {
+			t.Errorf("got %v after %v, which leaves no time to send the call to the new owner", reply, time.Since(begun))
+		}
+	})
+}
+
 func TestAllLegsAreSentBeforeAReplyIsRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newThirdShard(t, 0)

@@ -186,7 +186,7 @@ func (c *Client) moveTo(shards ...shard.ID) {
 func (c *Client) fence(at shard.ID, awaited pubsub.Fence) (name pubsub.Fence, ok bool) {
 	var err error
 	switch v := c.cfg.Shards.View(); {
-	case v == nil, v.Map.Shard(at) == nil:
+	case v == nil:
 	case at == v.Self:
 		name.Stamp, err = c.cfg.Fence(awaited)
 		ok = err == nil
