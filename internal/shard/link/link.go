@@ -295,12 +295,17 @@ func (l *Link) follow(v *shard.View, running *sync.WaitGroup) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, p := range l.peers {
-		if v == nil || p.identity != l.identityOf(v, id) {
+		switch {
+		case v != nil && p.identity == l.identityOf(v, id):
+			continue
+		case v != nil && v.Map.Cluster == p.Cluster && v.Map.Shard(id) == nil:
+			p.retire()
+		default:
 			p.cancel()
-			delete(l.peers, id)
-			delete(l.reports, id)
-			delete(l.downSince, id)
 		}
+		delete(l.peers, id)
+		delete(l.reports, id)
+		delete(l.downSince, id)
 	}
 	if v == nil {
 		return

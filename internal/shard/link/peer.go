@@ -27,6 +27,9 @@ const (
 	watchHeadStart = 250 * time.Millisecond
 	// warnAfter is how long a shard may be unreachable before that is logged. Shards do not all start at once.
 	warnAfter = 3 * time.Second
+	// retireAfter is how long the connections to a removed shard stay open. Its nodes may be stopped meanwhile, so this
+	// is below warnAfter.
+	retireAfter = 2 * time.Second
 	// idleMax and idleStreams bound the streams that are kept for later calls to a shard.
 	idleMax, idleStreams = 10 * time.Second, 16
 	// handshakesMax limits the concurrent handshakes with a node. A node with too many closes the oldest ones,
@@ -51,6 +54,7 @@ type peer struct {
 	watched bool        // guarded by Link.mu
 
 	failedProbes atomic.Int64 // consecutive ones
+	retired      atomic.Bool
 
 	mu      sync.Mutex
 	nodes   map[string]*remoteNode // by address
@@ -275,9 +279,17 @@ func (p *peer) watch() {
 }
 
 func (p *peer) note(change func(*shard.Report)) {
-	if p.ctx.Err() == nil {
+	if p.ctx.Err() == nil && !p.retired.Load() {
 		p.changeReport(p.Shard, change)
 	}
+}
+
+// retire ends the peer of a shard that has left the map. The calls that are in flight there still get their redirects,
+// or the outcome of a write would be unknown.
+func (p *peer) retire() {
+	p.retired.Store(true)
+	timer := time.AfterFunc(retireAfter, p.cancel)
+	context.AfterFunc(p.ctx, func() { timer.Stop() })
 }
 
 // find opens a watch on any node in the shard. It tries the lost node last, since that one may be slow to fail again.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -470,4 +471,24 @@ func (c routeCluster) testFailure(t *testing.T) {
 	waiter.gets("*2 $7 {a}list $3 job")
 	watcher.send("MULTI", "INCR a", "EXEC")
 	watcher.gets("+OK", "+QUEUED", "*-1")
+}
+
+// TestRemovalFailsNoWrite has a node learn of a removal while the removed shard's redirects are on their way to it.
+func TestRemovalFailsNoWrite(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := withCache(1)(t)
+		third := c.Add(1).Nodes[0]
+		c.cache.Nodes[0].LinkTo(third).Delay(300 * time.Millisecond)
+		c.home.MustDo("SHARD", "REMOVE", "2")
+		var writers sync.WaitGroup
+		for n := 0; c.ViewOf(third).Map.Shard(2) != nil; n++ {
+			writers.Go(func() { // a new connection knows no redirect
+				if _, err := third.Do("INCR", fmt.Sprint("c:", n)); err != nil {
+					t.Error(err)
+				}
+			})
+			time.Sleep(20 * time.Millisecond)
+		}
+		writers.Wait()
+	})
 }
