@@ -192,6 +192,44 @@ func testOrderWhileSlotMoves(t *testing.T, publish func(*announcer)) {
 	}
 }
 
+// TestOrderWhenSlotMovesDuringFence: the pipeline's calls were all for the node's own shard when they were batched.
+func TestOrderWhenSlotMovesDuringFence(t *testing.T) {
+	alone := func(key, text string) [][]string { return [][]string{{"EVAL", announce, "1", key, text}} }
+	inTransaction := func(key, text string) [][]string {
+		return [][]string{{"MULTI"}, {"SET", key, "v"}, {"PUBLISH", "news", text}, {"EXEC"}}
+	}
+	for name, publish := range map[string]func(key, text string) [][]string{"scripts": alone, "MULTI": inTransaction} {
+		t.Run(name, func(t *testing.T) {
+			scenario.Simulate(t, func(t *testing.T) {
+				c := withCache(1)(t)
+				cache, third := c.cache.Nodes[0], c.Add(1).Nodes[0]
+				move := func(key, to string) {
+					slot := strconv.Itoa(int(fsm.Slot([]byte(key))))
+					c.home.MustDo("SHARD", "MOVE", slot, slot, to)
+				}
+				move("c:far", "3")
+				subscriber := listenAt(t, c.home)
+				a := announcer{peer: connectTo(t, cache.Addr)}
+				a.run(alone("c:far", "1"), 1)
+
+				cache.LinkTo(third).Delay(time.Second)
+				calls := slices.Concat(publish("c:moves", "2"), [][]string{{"PING"}}, publish("c:stays", "3"))
+				a.sendAll(calls)
+				time.Sleep(10 * time.Millisecond)
+				move("c:moves", "1")
+				for _, call := range calls {
+					if _, err := a.Receive(); err != nil {
+						t.Fatalf("%q: %v", call, err)
+					}
+				}
+				if !hearsAll(subscriber, 3) {
+					t.Error("the subscriber was disconnected")
+				}
+			})
+		})
+	}
+}
+
 // TestOrderWithoutRule covers the calls that run at the home shard although they have no keys.
 func TestOrderWithoutRule(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
