@@ -213,6 +213,19 @@ func TestOwnWriteOutlastsOutage(t *testing.T) {
 	eventually(t, "the queue has a job", func() bool {
 		return text(nodes[0], "EVAL", "redis.call('DEL', 'jobs') return redis.call('RPUSH', 'jobs', 'job')", 0) == "1"
 	})
+	// A leader that has already stepped down rejects the command, which shows nothing.
+	got := takeDuringOutage(t, configs, nodes)
+	for attempt := 1; attempt < 5 && strings.Contains(got, "CLUSTERDOWN"); attempt++ {
+		got = takeDuringOutage(t, configs, nodes)
+	}
+	if got != "job" {
+		t.Fatalf("TAKE: %s", got)
+	}
+	eventually(t, "the queue is empty", func() bool { return text(nodes[0], "LLEN", "jobs") == "0" })
+}
+
+// takeDuringOutage sends TAKE to the leader of two nodes while the other is down, and returns the reply.
+func takeDuringOutage(t *testing.T, configs []redoubt.Config, nodes []*redoubt.Node) string {
 	leader := leaderOf(t, nodes)
 	worker, err := redis.Dial("tcp", serve(t, nodes[leader], server.Config{}), redis.DialReadTimeout(time.Minute))
 	if err != nil {
@@ -231,15 +244,6 @@ func TestOwnWriteOutlastsOutage(t *testing.T) {
 	}
 	again := configs[1-leader]
 	again.RaftListener = nil
-	open(t, again)
-
-	got := <-taken
-	wantLeft, isKnown := "0", got == "job"
-	if strings.Contains(got, "CLUSTERDOWN") { // the leader had stepped down already
-		wantLeft, isKnown = "1", true
-	}
-	if !isKnown {
-		t.Fatalf("TAKE: %s", got)
-	}
-	eventually(t, "the queue agrees with "+got, func() bool { return text(nodes[leader], "LLEN", "jobs") == wantLeft })
+	nodes[1-leader] = open(t, again)
+	return <-taken
 }

@@ -270,6 +270,30 @@ func TestOrderOfClosedClient(t *testing.T) {
 	})
 }
 
+// TestFenceOfClosedClientIsRetried loses the connection that would carry the fence.
+func TestFenceOfClosedClientIsRetried(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := withCache(1)(t)
+		cache, third := c.cache.Nodes[0], c.Add(1).Nodes[0]
+		time.Sleep(time.Minute) // a new shard delays its messages
+		subscriber := listenAt(t, third)
+		cache.LinkTo(third).Delay(time.Second)
+		a := announcer{peer: connectTo(t, c.home.Addr)}
+		a.run([][]string{{"EVAL", announce, "1", "c:key", "1"}}, 1)
+
+		link := c.home.LinkTo(cache)
+		link.Cut()
+		a.sendAll([][]string{{"EVAL", announce, "1", "home", "2"}})
+		a.Close()
+		time.Sleep(100 * time.Millisecond)
+		link.Reset()
+		link.Heal()
+		if !hearsAll(subscriber, 2) {
+			t.Error("the subscriber was disconnected")
+		}
+	})
+}
+
 // TestOrderOfKilledClient kills a publisher at each moment of a pipeline. Its messages must end, without a gap.
 func TestOrderOfKilledClient(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
