@@ -228,9 +228,7 @@ func (c *Client) ForwardMessage(args [][]byte) resp.Reply {
 	e := c.cfg.Entries.Lookup(args[0])
 	call := callOf(e, 0, args)
 	here := func() resp.Reply {
-		if c.needsOrder(call, v.Self) {
-			c.moveTo(v.Self)
-		}
+		c.order(call, v.Self)
 		return resp.Reply{}
 	}
 	if c.publishesAtHome(e) {

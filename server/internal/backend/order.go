@@ -51,20 +51,21 @@ func (h *host) TryOrder(call router.Call, at shard.ID) bool { return h.client.tr
 
 // Order is part of router.Host.
 func (h *host) Order(calls []router.Call, at ...shard.ID) {
-	if slices.ContainsFunc(calls, func(call router.Call) bool { return h.client.needsOrder(call, at...) }) {
-		h.client.moveTo(at...)
+	for _, call := range calls {
+		if h.client.order(call, at...) {
+			return
+		}
 	}
 }
 
 // orderHere is router.Host.Order for a request to the node's own shard.
 func (c *Client) orderHere(seg *execute.Segment) {
 	v := c.cfg.Shards.View()
-	if v == nil {
+	if v == nil || !c.keepsOrder() {
 		return
 	}
 	for call := range callsOfRequest(seg) {
-		if c.needsOrder(call, v.Self) {
-			c.moveTo(v.Self)
+		if c.order(call, v.Self) {
 			c.reviewBatch(seg, v)
 			return
 		}
@@ -83,7 +84,7 @@ func (c *Client) reviewBatch(seg *execute.Segment, before *shard.View) {
 // tryOrderHere is router.Host.TryOrder for such a request.
 func (c *Client) tryOrderHere(seg *execute.Segment) bool {
 	v := c.cfg.Shards.View()
-	if v == nil {
+	if v == nil || !c.keepsOrder() {
 		return true
 	}
 	for call := range callsOfRequest(seg) {
@@ -114,24 +115,29 @@ func (c *Client) tryOrder(call router.Call, at shard.ID) bool {
 	if c.outlets.shareStream(at) || !c.mayPublish(call) {
 		return true
 	}
-	if _, mustFetch := c.fetchCall(call); mustFetch || len(c.outlets) > 0 {
+	if len(c.outlets) > 0 {
+		return false
+	}
+	if _, mustFetch := c.fetchCall(call); mustFetch {
 		return false
 	}
 	c.outlets = c.outlets.with(at) // the first message has nothing to overtake
 	return true
 }
 
-// needsOrder reports whether moveTo must precede a call that runs on one of these shards.
-func (c *Client) needsOrder(call router.Call, at ...shard.ID) bool {
+// order puts fences before a call that runs on one of these shards, and reports whether the call needed that.
+func (c *Client) order(call router.Call, at ...shard.ID) bool {
 	if c.outlets.shareStream(at...) || !c.mayPublish(call) {
 		return false
 	}
-	fetch, mustFetch := c.fetchCall(call)
-	if !mustFetch {
-		return true
+	if fetch, mustFetch := c.fetchCall(call); mustFetch {
+		c.ReadVersions(fetch, false)
+		if !c.mayPublish(call) {
+			return false
+		}
 	}
-	c.ReadVersions(fetch, false)
-	return c.mayPublish(call)
+	c.moveTo(at...)
+	return true
 }
 
 // fetchCall returns the read that gets a script from the other shards. It would otherwise always count as publishing. A
