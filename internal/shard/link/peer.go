@@ -288,8 +288,7 @@ func (p *peer) note(change func(*shard.Report)) {
 // or the outcome of a write would be unknown.
 func (p *peer) retire() {
 	p.retired.Store(true)
-	timer := time.AfterFunc(retireAfter, p.cancel)
-	context.AfterFunc(p.ctx, func() { timer.Stop() })
+	time.AfterFunc(retireAfter, p.cancel)
 }
 
 // find opens a watch on any node in the shard. It tries the lost node last, since that one may be slow to fail again.
