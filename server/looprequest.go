@@ -65,7 +65,7 @@ func (r *loopRequest) makeRequest(input []byte) bool {
 	}
 	s.beginPipeline(p.commands)
 	first, _ := s.admit(p.commands[0].Args)
-	if !first.IsQuick() || s.isPaused(first) || s.Leaving || s.Life.Killed.Load() {
+	if !first.IsQuick() || s.isPaused(first) || s.Leaving || s.IsKilled() {
 		return false
 	}
 	s.planRequest(first, p.commands, false)

@@ -101,7 +101,7 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 func (s *session) transact() resp.Reply {
 	s.makeTransaction()
 	err := s.exec.Transact(s.backend, &s.work.Segment, func() error {
-		if s.Life.Killed.Load() {
+		if s.IsKilled() {
 			return nodeinfo.ErrClosed
 		}
 		s.makeTransaction()

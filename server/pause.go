@@ -78,7 +78,7 @@ func (s *session) awaitUnpaused(e *commands.Entry, args [][]byte) bool {
 			s.pause.AwaitEnd(s.Life.Ctx)
 			end()
 		}
-		if s.Life.Killed.Load() || s.Life.Ctx.Err() != nil && s.isPaused(e) {
+		if s.IsKilled() || s.Life.Ctx.Err() != nil && s.isPaused(e) {
 			s.Leaving = true
 			return false
 		}

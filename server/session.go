@@ -120,7 +120,7 @@ func (s *session) executePipeline(calls []redcon.Command) {
 	if s.isStopping() {
 		s.refusePipeline(calls)
 	}
-	for len(calls) > 0 && !s.Leaving && !s.Life.Killed.Load() {
+	for len(calls) > 0 && !s.Leaving && !s.IsKilled() {
 		if s.handback != nil && s.handback.Before(calls, false) {
 			break
 		}

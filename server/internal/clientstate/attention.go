@@ -31,7 +31,7 @@ func (s *State) Identify() (addr, name, user string) {
 // are told apart by whether an earlier call has found the client waiting.
 func (s *State) Attention() load.Attention {
 	switch {
-	case s.Life.Killed.Load() || s.isKilledAtOrigin():
+	case s.IsKilled() || s.isKilledAtOrigin():
 		return load.Killed
 	case s.Conn.Silent.Load():
 		return load.Indifferent

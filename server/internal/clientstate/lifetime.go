@@ -56,7 +56,7 @@ func (s *State) IsKilled() bool { return s.Life.Killed.Load() }
 // OnKill is part of backend.Conn. The context cannot report a kill, because a shutdown may have cancelled it already.
 func (s *State) OnKill(f func()) {
 	s.Life.afterKill.Store(&f)
-	if s.Life.Killed.Load() {
+	if s.IsKilled() {
 		f()
 	}
 }

@@ -162,7 +162,7 @@ type Options struct {
 // End releases everything after the connection has ended.
 func (s *State) End() {
 	s.Life.cancel()
-	if s.Class == Relayed && (s.Life.Killed.Load() || s.Conn.Out.HasFailed()) {
+	if s.Class == Relayed && (s.IsKilled() || s.Conn.Out.HasFailed()) {
 		go s.Relayed.NotifyEnded(s.env.Engine)
 	}
 	s.Login.stop()
@@ -237,7 +237,7 @@ func (s *State) InTransaction() bool {
 func (s *State) drained() {
 	s.Subs.End()
 	s.StopTracking()
-	if s.Class == Proxied && s.Relayed.Proxied.Farewell && !s.Life.Killed.Load() {
+	if s.Class == Proxied && s.Relayed.Proxied.Farewell && !s.IsKilled() {
 		s.Conn.Out.Queue(router.Farewell())
 	}
 }

@@ -174,7 +174,7 @@ func (s *Sender) Before(calls []redcon.Command, urgent bool) bool {
 		}
 		if c.Life.HasLeft() {
 			c.Desert()
-			return c.Life.Killed.Load()
+			return c.IsKilled()
 		}
 	}
 	isRejected := func(c redcon.Command) bool { return c.Args[0] == nil } // its input is gone, so it cannot be resent
@@ -236,7 +236,7 @@ func (s *Sender) send(calls []redcon.Command) bool {
 	c.Subs.End()
 	c.StopTracking()
 	rest, received, err := c.Conn.HandOff(relay.HandbackTimeout)
-	if err != nil || c.Life.Killed.Load() {
+	if err != nil || c.IsKilled() {
 		c.Life.Kill()
 		finish(nil)
 		return true
