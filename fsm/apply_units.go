@@ -89,7 +89,7 @@ func (r *requestRun) runUnit() {
 		r.tx.cost.resetReads() // its reads must not fail because of its neighbours', while its writes are executed
 	}
 	switch {
-	case writes && r.entryIsFull():
+	case writes && r.entryIsFull(), r.tx.result.redirected:
 		req.postponeRest(r.tx.ks.Users)
 		if req.Internal.Allowance > 0 { // the rest gets only what is left, but 0 would mean no limit
 			req.Internal.Allowance = max(req.Internal.Allowance-r.tx.result.written, 1)
@@ -199,7 +199,7 @@ func (a *applier) runPayload(data []byte) error {
 			c.Internal.Unit = unit.Continues
 			r.runTransaction(slot, hasSlot, unit.Continues)
 		}
-		if tx.mustWait() {
+		if tx.mustWait() || tx.result.redirected {
 			break
 		}
 	}

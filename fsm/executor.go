@@ -150,6 +150,9 @@ func (x executor) endUnit(reply *resp.Reply) {
 	} else {
 		tx.keep(x.start)
 	}
+	if u.failure.Cause == resp.CauseMoved && tx.Version() >= gate.OrderedMessages {
+		tx.result.redirected = true
+	}
 	if failed && tx.mustWait() { // the unit counts as not executed
 		tx.lookups.discard()
 		tx.result.denied = tx.result.denied[:u.firstDenied]

@@ -54,6 +54,8 @@ func MovedSlot(reply *resp.Reply) (slot uint16, ok bool) {
 	return uint16(reply.Int), true
 }
 
+func isRedirect(reply resp.Reply) bool { return reply.Cause == resp.CauseMoved }
+
 // Ownership returns the slots of this shard, or nil if sharding is off.
 func (tx *Txn) Ownership() *Ownership { return tx.ks.Ownership() }
 

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype/btree"
@@ -299,13 +300,14 @@ func LackedRoom(reply *resp.Reply) int64 {
 }
 
 // LeaveRest cuts a postponed request short, and reports whether it did. This applies to a request that has yielded to
-// blocked clients, and to one with a Room whose replies are already large, whose last reply exceeded the quota, or that
-// is Outdated. The remaining calls get the error that LackedRoom recognizes, which makes the server flush the finished
-// replies and then recheck and retry those calls.
+// blocked clients, to a Resumable one with a redirect, and to one with a Room whose replies are already large, whose
+// last reply exceeded the quota, or that is Outdated. The remaining calls get the error that LackedRoom recognizes,
+// which makes the server flush the finished replies and then recheck and retry those calls.
 func (r *Request) LeaveRest() bool {
 	var bytes int64
 	switch {
 	case r.Internal.Yielded:
+	case r.Internal.Resumable && slices.ContainsFunc(r.Replies, isRedirect):
 	case r.Room == nil || len(r.Replies) == 0:
 		return false
 	default:

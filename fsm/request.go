@@ -69,6 +69,9 @@ type Request struct {
 		// A unit that tries is rolled back, Yielded is set, and the rest is left to the server: see LeaveRest.
 		Awaited []byte
 		Yielded bool
+		// Resumable means that the client submits unanswered calls again. The calls after a redirect are then left to
+		// it, so that they can follow the redirected one: see LeaveRest.
+		Resumable bool
 		// Absent watches the Watched keys that were missing. A read also begins a watch that is new.
 		Absent []*absentkeys.Watch
 		// Absence is the result of checking Absent, and goes into the log. If it is in doubt there, the request is
@@ -336,6 +339,7 @@ type requestResult struct {
 	needsLog  bool
 	awaits    bool // a read has met a slot that may be about to arrive
 
+	redirected bool // a logged unit has been sent to another shard, and later ones must not overtake it
 	streamsKey bool // LongReplyOf has left elements in the state, so that the size of the reply is unknown
 }
 

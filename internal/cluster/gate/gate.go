@@ -317,7 +317,7 @@ const (
 	// those whose syntax means something else to Redis.
 	UnicodePatterns = Next
 
-	// OrderedMessages lets deliveries wait for a learner that has subscribers, and adds fences between shards. Neither
-	// changes what the log holds.
+	// OrderedMessages lets deliveries wait for a learner that has subscribers, and adds fences between shards. In the
+	// log, it postpones the rest of a request after a write that was redirected.
 	OrderedMessages = Next
 )

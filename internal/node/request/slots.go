@@ -121,6 +121,8 @@ func (e *Executor) classifyBySlot(req *fsm.Request) (calls []fsm.Call, away []re
 				away = make([]resp.Reply, len(calls))
 			}
 			away[i] = command.Moved(slot)
+		case away != nil && req.Internal.Resumable && calls[i].Internal.Unit != unit.Continues:
+			return calls[:i], away // it would overtake the redirected call
 		}
 	}
 	return calls, away

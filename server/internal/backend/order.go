@@ -66,18 +66,8 @@ func (c *Client) orderHere(seg *execute.Segment) {
 	}
 	for call := range callsOfRequest(seg) {
 		if c.order(call, v.Self) {
-			c.reviewBatch(seg, v)
 			return
 		}
-	}
-}
-
-// reviewBatch is called after a fence, which may have waited for seconds. If a slot has begun to move meanwhile, the
-// request's later calls could overtake a redirected one (see router.Batch), so the client has to plan them again.
-func (c *Client) reviewBatch(seg *execute.Segment, before *shard.View) {
-	now := c.cfg.Shards.View()
-	if !seg.InExec && now != nil && now.Map.Epoch != before.Map.Epoch {
-		seg.Truncate(len(command.FirstUnit(seg.Request.Calls)))
 	}
 }
 

@@ -24,6 +24,7 @@ func (c *Client) Prepare(a *Async, seg *Segment, writes bool) bool {
 	req := seg.Request
 	c.Who.Sign(req)
 	req.Internal.Waits = &c.Waits
+	req.Internal.Resumable = true
 	c.describe(seg)
 	c.Account.Offer(req, writes, false)
 	a.logged = writes && !req.MayChangeNothing()

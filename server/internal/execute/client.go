@@ -190,6 +190,7 @@ func (c *Client) attempt(req *fsm.Request, whole bool) error {
 	if req.Internal.Origin != nil && c.Front.IsKilled() {
 		return c.settle(req, nodeinfo.ErrAbandoned)
 	}
+	req.Internal.Resumable = !whole
 	charge, err := c.Account.Charge(req, whole)
 	if err == nil {
 		err = c.Config.Engine.do(req)

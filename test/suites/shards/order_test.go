@@ -192,41 +192,66 @@ func testOrderWhileSlotMoves(t *testing.T, publish func(*announcer)) {
 	}
 }
 
-// TestOrderWhenSlotMovesDuringFence: the pipeline's calls were all for the node's own shard when they were batched.
-func TestOrderWhenSlotMovesDuringFence(t *testing.T) {
-	alone := func(key, text string) [][]string { return [][]string{{"EVAL", announce, "1", key, text}} }
-	inTransaction := func(key, text string) [][]string {
+// TestOrderWhenBatchedSlotMoves moves a slot from start to end while a pipeline waits that was batched before.
+func TestOrderWhenBatchedSlotMoves(t *testing.T) {
+	script := func(key, text string) [][]string { return [][]string{{"EVAL", announce, "1", key, text}} }
+	function := func(key, text string) [][]string { return [][]string{{"FCALL", "announce", "1", key, text}} }
+	transaction := func(key, text string) [][]string {
 		return [][]string{{"MULTI"}, {"SET", key, "v"}, {"PUBLISH", "news", text}, {"EXEC"}}
 	}
-	for name, publish := range map[string]func(key, text string) [][]string{"scripts": alone, "MULTI": inTransaction} {
-		t.Run(name, func(t *testing.T) {
-			scenario.Simulate(t, func(t *testing.T) {
-				c := withCache(1)(t)
-				cache, third := c.cache.Nodes[0], c.Add(1).Nodes[0]
-				move := func(key, to string) {
-					slot := strconv.Itoa(int(fsm.Slot([]byte(key))))
-					c.home.MustDo("SHARD", "MOVE", slot, slot, to)
-				}
-				move("c:far", "3")
-				subscriber := listenAt(t, c.home)
-				a := announcer{peer: connectTo(t, cache.Addr)}
-				a.run(alone("c:far", "1"), 1)
+	for name, test := range map[string]batchedMove{
+		"scripts at a fence":           {publish: script, between: "PING", atFence: true},
+		"transactions at a fence":      {publish: transaction, between: "PING", atFence: true},
+		"proposed scripts":             {publish: script, between: "GET c:stays"},
+		"proposed transactions":        {publish: transaction, between: "PING"},
+		"functions beside another leg": {publish: function, between: "GET c:far"},
+	} {
+		t.Run(name, func(t *testing.T) { scenario.Simulate(t, test.run) })
+	}
+}
 
-				cache.LinkTo(third).Delay(time.Second)
-				calls := slices.Concat(publish("c:moves", "2"), [][]string{{"PING"}}, publish("c:stays", "3"))
-				a.sendAll(calls)
-				time.Sleep(10 * time.Millisecond)
-				move("c:moves", "1")
-				for _, call := range calls {
-					if _, err := a.Receive(); err != nil {
-						t.Fatalf("%q: %v", call, err)
-					}
-				}
-				if !hearsAll(subscriber, 3) {
-					t.Error("the subscriber was disconnected")
-				}
-			})
-		})
+// batchedMove is a pipeline of two messages, the first on the slot that moves.
+type batchedMove struct {
+	publish func(key, text string) [][]string
+	between string
+	atFence bool // the pipeline waits before it is proposed, and otherwise on its way to the leader
+}
+
+func (m batchedMove) run(t *testing.T) {
+	c := withCache(3)(t)
+	follower, third := c.cache.Cluster().Followers()[0], c.Add(1).Nodes[0]
+	move := func(key, to string) {
+		slot := strconv.Itoa(int(fsm.Slot([]byte(key))))
+		c.home.MustDo("SHARD", "MOVE", slot, slot, to)
+	}
+	move("c:far", "3")
+	subscriber := listenAt(t, c.home)
+	a := c.newAnnouncer(t, follower)
+	first, slow := "c:stays", follower.LinkTo(c.cache.Leader())
+	if m.atFence {
+		first, slow = "c:far", follower.LinkTo(third)
+	}
+	a.run(m.publish(first, "1"), 1)
+	time.Sleep(time.Minute) // a new shard delays its messages
+
+	slow.Delay(time.Second)
+	calls := slices.Concat(m.publish("c:moves", "2"), [][]string{strings.Fields(m.between)}, m.publish("c:stays", "3"))
+	calls = append(calls, []string{"INCR", "c:count"})
+	a.sendAll(calls)
+	time.Sleep(10 * time.Millisecond)
+	move("c:moves", "1")
+	for _, call := range calls {
+		if _, err := a.Receive(); err != nil {
+			t.Fatalf("%q: %v", call, err)
+		}
+	}
+	if !hearsAll(subscriber, 3) {
+		t.Error("the subscriber was disconnected")
+	}
+	slow.Heal()
+	for _, p := range c.cache.Nodes { // the nodes that did not propose the entry have stopped at the same call
+		local := connectTo(t, p.Addr)
+		local.expect("GET c:count", "1")
 	}
 }
 
