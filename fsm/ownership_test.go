@@ -127,6 +127,42 @@ func TestReplicasAgreeOnTheSlotOfATransaction(t *testing.T) {
 	}
 }
 
+func TestReplicasAgreeOnWritesAfterRedirect(t *testing.T) {
+	for version, overtakes := range map[uint32]bool{gate.OrderedMessages - 1: true, gate.OrderedMessages: false} {
+		for _, local := range []bool{true, false} {
+			ran := false
+			m, err := Open(Options{FS: vfs.NewMem(), Dir: "state", Version: version,
+				Exec: func(tx *Txn, args [][]byte) resp.Reply {
+					if string(args[0]) == "moved" {
+						tx.CutOff(Moved(1))
+					}
+					ran = true
+					return resp.OK
+				}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = m.Close() })
+			req := &Request{Users: Unchecked, Calls: []Call{
+				{Args: [][]byte{[]byte("moved")}},
+				{Args: [][]byte{[]byte("served")}},
+			}}
+			var batch Batch
+			batch.Payload, _ = SplitRequest(nil, req, false)
+			if local {
+				batch.Local = req
+			}
+			entry := Entry{Position: Position{Index: 1, Term: 1}, Time: 1000, Batches: []Batch{batch}}
+			if err := m.Apply([]Entry{entry}); err != nil {
+				t.Fatal(err)
+			}
+			if ran != overtakes || local && req.Postponed == overtakes {
+				t.Errorf("version %d, local %v: ran %v, postponed %v", version, local, ran, req.Postponed)
+			}
+		}
+	}
+}
+
 func TestSuccessorIsSuspended(t *testing.T) {
 	s, key := newShardMachine(t), []byte("k")
 	s.write(func(tx *Txn) {

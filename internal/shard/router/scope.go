@@ -101,8 +101,8 @@ func (c Call) IsMisrouted(p *slots.Placement) bool {
 func (c *Client) scope(call Call) (Scope, uint16) { return call.Scope(c.view().Map.Placement) }
 
 // Batch groups consecutive pipelined calls into one request to the local shard. If one call in a request finds that its
-// slot has moved, the rest must not overtake it. The log only ensures that from gate.OrderedMessages on, so a call on a
-// slot that is known to move is only followed by calls on the same slot.
+// slot has moved, the rest must not overtake it. The log only ensures that for writes, from gate.OrderedMessages on, so
+// a call on a slot that is known to move is only followed by calls on the same slot.
 type Batch struct {
 	View *shard.View
 
