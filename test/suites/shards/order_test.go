@@ -383,6 +383,29 @@ func TestSubscribedPublisherAwaitsNoTimeout(t *testing.T) {
 	}
 }
 
+// TestHeldMessagesFitLikeQueuedOnes: a subscriber that may be this far behind on its socket also may be at a fence.
+func TestHeldMessagesFitLikeQueuedOnes(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		const count = 100
+		c := withCache(1)(t)
+		third := c.Add(1, "--maxmemory-clients", "8mb").Nodes[0]
+		time.Sleep(time.Minute) // a new shard delays its messages
+		subscriber := listenAt(t, third)
+		c.cache.Nodes[0].LinkTo(third).Delay(time.Second)
+		a := announcer{peer: connectTo(t, c.home.Addr)}
+		a.run([][]string{{"EVAL", announce, "1", "c:key", "1"}}, 1)
+		text := strings.Repeat("x", 64<<10)
+		a.run(slices.Repeat([][]string{{"PUBLISH", "news", text}}, count), 1)
+
+		wantMessage(subscriber, subscriber.next(), 1)
+		for n := range count {
+			if got := subscriber.next(); got != "[message news "+text+"]" {
+				t.Fatalf("got %.40s after %d long messages", got, n)
+			}
+		}
+	})
+}
+
 // TestOrderAcrossHandback: the node that takes a relayed client back does not know where it has published.
 func TestOrderAcrossHandback(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {

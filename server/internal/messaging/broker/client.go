@@ -223,6 +223,11 @@ func (s *Client) Reserve(bytes int) bool {
 	return s.conn.Share().TryTake(connection.Replies, int64(bytes))
 }
 
+// Charge is part of mirror.Client.
+func (s *Client) Charge(bytes int) bool {
+	return s.conn.Share().Force(connection.Replies, int64(bytes))
+}
+
 // Release is part of mirror.Client.
 func (s *Client) Release(bytes int) { s.conn.Share().Give(connection.Replies, int64(bytes)) }
 

@@ -62,8 +62,11 @@ type Client interface {
 	Disconnect()
 	// Position returns how far the messages of the client's own shard have got.
 	Position() pubsub.Position
-	// Reserve charges queued messages to the client, and reports whether they fit. Release returns the charge.
+	// Reserve charges spare copies of messages to the client, and reports whether they fit.
 	Reserve(bytes int) bool
+	// Charge is Reserve for messages that the client needs. It only fails if the client is disconnected for its memory.
+	Charge(bytes int) bool
+	// Release returns what Reserve or Charge has taken.
 	Release(bytes int)
 }
 

@@ -132,6 +132,8 @@ func (s *scene) Reserve(bytes int) bool {
 	return true
 }
 
+func (s *scene) Charge(bytes int) bool { return s.Reserve(bytes) }
+
 func (s *scene) Release(bytes int) { s.reserved.Add(-int64(bytes)) }
 
 func (s *scene) View() *shard.View {

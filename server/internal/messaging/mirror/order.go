@@ -85,15 +85,15 @@ func (m *merger) push(from shard.ID, encoded []byte) {
 	defer m.mu.Unlock()
 	if m.holding == 0 || len(m.stream(from).held) == 0 {
 		m.client.Send(encoded)
-	} else if held := m.stream(from).held; m.reserve(len(encoded)) {
+	} else if held := m.stream(from).held; m.charge(len(encoded)) {
 		last := held[len(held)-1]
 		last.messages = append(last.messages, encoded...)
 	}
 }
 
-// reserve charges the client for something that is held, or disconnects it. mu is held.
-func (m *merger) reserve(bytes int) bool {
-	fits := m.ctx.Err() == nil && m.client.Reserve(bytes)
+// charge charges the client for something that is held, or disconnects it. mu is held.
+func (m *merger) charge(bytes int) bool {
+	fits := m.ctx.Err() == nil && m.client.Charge(bytes)
 	if !fits {
 		m.fail()
 	}
@@ -109,7 +109,7 @@ func (m *merger) fence(from shard.ID, stamp pubsub.Stamp, awaited pubsub.Fence) 
 	defer m.mu.Unlock()
 	s := m.stream(from)
 	mustHold := len(s.held) > 0 || !m.hasPassed(awaited)
-	if mustHold && m.reserve(heldFenceBytes) {
+	if mustHold && m.charge(heldFenceBytes) {
 		held := &heldFence{stamp: stamp, awaited: awaited, arrived: time.Now(), passed: make(chan struct{})}
 		s.held = append(s.held, held)
 		m.holding++
