@@ -241,6 +241,8 @@ func closeInElection(a *ambush) {
 // closeInBacklog has writers close their connections while their costly writes queue in front of slow disks.
 func closeInBacklog(c *cluster, v victim) {
 	closers := c.clients.NewClosers(c.newKey(v.group, "closed"))
+	term := func() int { return v.node.info("raft").number("raft_term") }
+	before := term()
 	c.directory.beginSilence(v.group.nodes...)
 	for _, n := range v.group.nodes {
 		n.Machine().Disk().Slow(2 * beat)
@@ -250,6 +252,10 @@ func closeInBacklog(c *cluster, v victim) {
 		time.Sleep(3 * beat / 2)
 	}
 	c.endOutage()
+	if term() != before { // on such disks, even a handover counts as a wait for a leader
+		c.logf("  the leader has changed")
+		closers.AllowDrops()
+	}
 	c.must(closers.Finish())
 }
 
@@ -276,8 +282,9 @@ func (c *cluster) checkAlternation() {
 	}
 	far := append(without(g.nodes, g.leader()), g.leader())[0] // a follower, if there is one
 	c.logf("alternate messages for %v", far)
-	c.disturb(without(c.nodes(), g.nodes...), []*node{far}, delayBy(beat))
-	c.must(c.clients.AlternateMessages(g.endpoint(g.leader()), g.endpoint(far), keys))
+	c.must(c.clients.AlternateMessages(g.endpoint(g.leader()), g.endpoint(far), keys, func() {
+		c.disturb(without(c.nodes(), g.nodes...), []*node{far}, delayBy(beat))
+	}))
 	c.endOutage()
 }
 

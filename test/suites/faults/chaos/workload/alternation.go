@@ -62,8 +62,9 @@ func (s *Set) Alternate(entry Node, keys []PlacedKey) error {
 }
 
 // AlternateMessages publishes from a script on each key in turn, over one connection. A subscriber at another node must
-// get the messages in that order.
-func (s *Set) AlternateMessages(entry, far Node, keys []PlacedKey) error {
+// get the messages in that order. slowDown is called once it has subscribed, since a node does not make a new
+// subscriber wait long for a slow cache shard, and rather disconnects it later.
+func (s *Set) AlternateMessages(entry, far Node, keys []PlacedKey, slowDown func()) error {
 	r := &record{name: "alternation of messages", seed: s.random.Uint64()}
 	listener, publisher := newClient(s.env, r, "subscriber", 0), newClient(s.env, r, "publisher", 1)
 	defer listener.disconnect()
@@ -72,6 +73,7 @@ func (s *Set) AlternateMessages(entry, far Node, keys []PlacedKey) error {
 	if !publisher.connectTo(entry) || listener.conn == nil {
 		return errors.New("the publisher or the subscriber could not connect")
 	}
+	slowDown()
 	var pushes []*call
 	listener.conn.onPush = func(push *call) { pushes = append(pushes, push) }
 	var commands [][]string

@@ -19,6 +19,7 @@ type Closers struct {
 	key     string
 	running sync.WaitGroup
 	owed    journal[counterOp] // the closers' tokens, with the calls of their twins
+	mayDrop bool
 }
 
 // NewClosers returns writers of key, which must be new.
@@ -62,6 +63,9 @@ func (g *Closers) begin(node Node, linger time.Duration, args []string) {
 	})
 }
 
+// AllowDrops is for clients that have given up on writes that then waited for a leader. Those must still not run twice.
+func (g *Closers) AllowDrops() { g.mayDrop = true }
+
 // Finish checks in a healthy cluster that each write was executed once, if that of its twin was.
 func (g *Closers) Finish() error {
 	g.running.Wait()
@@ -74,7 +78,7 @@ func (g *Closers) Finish() error {
 			return err
 		}
 		switch count := strings.Count(final.reply.text, owed[0].token); {
-		case count == 1:
+		case count == 1, count == 0 && g.mayDrop:
 			owed = owed[1:]
 		case count > 1 || time.Now().After(deadline):
 			what := fmt.Sprintf("%s of a closed connection has run %d times, unlike its twin", owed[0].token, count)
