@@ -150,7 +150,7 @@ func (x executor) endUnit(reply *resp.Reply) {
 	} else {
 		tx.keep(x.start)
 	}
-	if u.failure.Cause == resp.CauseMoved && tx.Version() >= gate.OrderedMessages {
+	if IsMoved(&u.failure) && tx.Version() >= gate.OrderedMessages {
 		tx.result.redirected = true
 	}
 	if failed && tx.mustWait() { // the unit counts as not executed

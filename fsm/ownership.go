@@ -46,15 +46,26 @@ func Moved(slot uint16) resp.Reply {
 	return reply
 }
 
+// IsMoved reports whether a reply is a redirect.
+func IsMoved(reply *resp.Reply) bool { return reply.Cause == resp.CauseMoved }
+
+// FirstMoved returns the index of the first redirect among replies, or -1.
+func FirstMoved(replies []resp.Reply) int {
+	for i := range replies {
+		if IsMoved(&replies[i]) {
+			return i
+		}
+	}
+	return -1
+}
+
 // MovedSlot returns the slot of a reply that Moved has made.
 func MovedSlot(reply *resp.Reply) (slot uint16, ok bool) {
-	if reply.Cause != resp.CauseMoved {
+	if !IsMoved(reply) {
 		return 0, false
 	}
 	return uint16(reply.Int), true
 }
-
-func isRedirect(reply resp.Reply) bool { return reply.Cause == resp.CauseMoved }
 
 // Ownership returns the slots of this shard, or nil if sharding is off.
 func (tx *Txn) Ownership() *Ownership { return tx.ks.Ownership() }

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype/btree"
@@ -307,7 +306,7 @@ func (r *Request) LeaveRest() bool {
 	var bytes int64
 	switch {
 	case r.Internal.Yielded:
-	case r.Internal.Resumable && slices.ContainsFunc(r.Replies, isRedirect):
+	case r.Internal.Resumable && FirstMoved(r.Replies) >= 0:
 	case r.Room == nil || len(r.Replies) == 0:
 		return false
 	default:

@@ -74,7 +74,7 @@ func (e *Executor) refusals(req *fsm.Request, calls []fsm.Call, away []resp.Repl
 // decidingRefusal returns the index of the refusal that answers a whole unit, or -1. A redirect takes precedence,
 // because the other shard may admit the unit.
 func decidingRefusal(refusals []resp.Reply) int {
-	if i := slices.IndexFunc(refusals, func(r resp.Reply) bool { return r.Cause == resp.CauseMoved }); i >= 0 {
+	if i := fsm.FirstMoved(refusals); i >= 0 {
 		return i
 	}
 	return slices.IndexFunc(refusals, resp.Reply.IsError)

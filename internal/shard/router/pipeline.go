@@ -3,6 +3,7 @@ package router
 import (
 	"sync"
 
+	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
@@ -374,7 +375,7 @@ func (p *pipeline) answerOwn(replies []resp.Reply) {
 }
 
 func (p *pipeline) settleOwn(s *step, reply resp.Reply) {
-	if isMoved(&reply) {
+	if fsm.IsMoved(&reply) {
 		delete(p.client.hints, s.slot)
 		p.legs[s.leg].failure = reply
 	} else {

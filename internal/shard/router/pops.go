@@ -151,7 +151,7 @@ func (c *Client) awaitOutcome(id fsm.PopID) (found []resp.Reply, known bool) {
 			return found, true
 		}
 		retry.retries++
-		if !isMoved(&failure) || retry.retries > promptRetries {
+		if !fsm.IsMoved(&failure) || retry.retries > promptRetries {
 			clear(c.hints)
 			retry.retries = 0
 			await.Sleep(c.ctx, retry.delays.Next(backoffMin, backoffMax))

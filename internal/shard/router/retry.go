@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
@@ -27,8 +28,6 @@ func errUnreachable(id shard.ID) resp.Reply {
 	text := fmt.Sprintf("CLUSTERDOWN Shard %d is unreachable; nothing was executed", id)
 	return resp.NewFailure(resp.CauseUnreachable, text)
 }
-
-func isMoved(reply *resp.Reply) bool { return reply.Cause == resp.CauseMoved }
 
 // mustRetry reports whether a call had no effect and may succeed if retried. Client.settle has already turned the lost
 // reply of a write into UNCERTAIN.
@@ -70,10 +69,10 @@ func (c *Client) again(retry *backoff, to shard.ID, reply *resp.Reply) bool {
 	}
 	retry.retries++
 	delay := retry.delays.Next(backoffMin, backoffMax)
-	if retry.retries <= promptRetries && isMoved(reply) {
+	if retry.retries <= promptRetries && fsm.IsMoved(reply) {
 		return true
 	}
-	if !isMoved(reply) || retry.retries%(promptRetries+1) == 0 { // a hint may name a shard that has left
+	if !fsm.IsMoved(reply) || retry.retries%(promptRetries+1) == 0 { // a hint may name a shard that has left
 		clear(c.hints)
 	}
 	if min(time.Since(retry.begun), time.Since(c.recovered)) < c.timeout { // a recovery has no time limit
@@ -82,7 +81,7 @@ func (c *Client) again(retry *backoff, to shard.ID, reply *resp.Reply) bool {
 			return true
 		}
 	}
-	if isMoved(reply) {
+	if fsm.IsMoved(reply) {
 		*reply = errMoving
 	} else if reply.Cause == resp.CauseUnreachable {
 		c.down[to] = time.Now().Add(downFor)

@@ -3,6 +3,7 @@ package router
 import (
 	"slices"
 
+	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/unit"
 	"redoubt/internal/shard"
@@ -170,7 +171,7 @@ func (c *Client) doAlone(s *step) resp.Reply {
 	replies, whole := c.Exec(Transaction{Calls: s.queue, Here: func() (moved bool) {
 		c.host.Order(s.queue, c.view().Self)
 		here = execReply(c.host.Transact(s.queue))
-		return isMoved(&here)
+		return fsm.IsMoved(&here)
 	}})
 	if replies == nil && whole.Kind == resp.None {
 		return here

@@ -64,23 +64,12 @@ type Blocking struct {
 
 // IsFinal reports whether Backend.Answer will only emit these replies, and so will not block.
 func IsFinal(replies []resp.Reply) bool {
-	return firstMoved(replies) < 0 && (len(replies) == 0 || !isCrossSlot(&replies[len(replies)-1]))
+	return fsm.FirstMoved(replies) < 0 && (len(replies) == 0 || !isCrossSlot(&replies[len(replies)-1]))
 }
 
 func isCrossSlot(reply *resp.Reply) bool {
 	return reply.Cause == resp.CauseCrossSlot
 }
-
-func firstMoved(replies []resp.Reply) int {
-	for i := range replies {
-		if isMoved(&replies[i]) {
-			return i
-		}
-	}
-	return -1
-}
-
-func isMoved(reply *resp.Reply) bool { return reply.Cause == resp.CauseMoved }
 
 func callOf(e *commands.Entry, db int, args [][]byte) router.Call {
 	return router.Call{

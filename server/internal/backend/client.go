@@ -175,7 +175,7 @@ func (c *Client) placement() *slots.Placement {
 // Complete turns a command.Moved reply into a redirect that names the slot's owner. The owner may be this shard, if the
 // slot arrived after the call was rejected.
 func (c *Client) Complete(reply *resp.Reply) {
-	if reply.Cause == resp.CauseMoved {
+	if fsm.IsMoved(reply) {
 		c.nameOwner(reply)
 	}
 }

@@ -147,7 +147,7 @@ func (h *host) Transact(calls []router.Call) ([]resp.Reply, resp.Reply) {
 	if err := h.exec.DoCalls(req, engineCalls(calls), h.caches(calls), true); err != nil {
 		return nil, h.exec.Config.Failures.ExecReply(err)
 	}
-	if i := firstMoved(req.Replies); i >= 0 {
+	if i := fsm.FirstMoved(req.Replies); i >= 0 {
 		defer req.Discard()
 		return nil, req.Replies[i]
 	}

@@ -69,13 +69,13 @@ func (l local) transactHere(seg *execute.Segment) (moved resp.Reply, err error) 
 	l.orderHere(seg)
 	if err := l.exec.Here(seg); err != nil {
 		var refusal nodeinfo.Refusal
-		if !errors.As(err, &refusal) || !isMoved(&refusal.Reply) {
+		if !errors.As(err, &refusal) || !fsm.IsMoved(&refusal.Reply) {
 			return resp.Reply{}, err
 		}
 		req.Refusal = resp.Reply{}
 		return refusal.Reply, nil
 	}
-	if i := firstMoved(req.Replies); i >= 0 {
+	if i := fsm.FirstMoved(req.Replies); i >= 0 {
 		moved = req.Replies[i]
 		req.Discard()
 	}
@@ -85,7 +85,7 @@ func (l local) transactHere(seg *execute.Segment) (moved resp.Reply, err error) 
 func (l local) Block(call Blocking) (reply resp.Reply, next [][]byte) {
 	next = call.Args
 	reply = call.Here(next, func(args [][]byte) { next = args })
-	if isMoved(&reply) && l.reroutes() {
+	if fsm.IsMoved(&reply) && l.reroutes() {
 		call.Args = next
 		return routing{local: l}.Block(call)
 	}
@@ -99,7 +99,7 @@ func (l local) ChangeUsers(call [][]byte, change fsm.Call) resp.Reply {
 
 func (l local) Handle(e *commands.Entry, db int, args [][]byte, here func() resp.Reply) resp.Reply {
 	reply := here()
-	if isMoved(&reply) && l.reroutes() {
+	if fsm.IsMoved(&reply) && l.reroutes() {
 		return routing{local: l}.Handle(e, db, args, here)
 	}
 	return reply

@@ -103,7 +103,7 @@ func (r redirecting) toOwner(v *shard.View, slot uint16) resp.Reply {
 // back to the shard that has just sent it here, and clients follow only a few redirects. A node without a leader
 // names the owner that it knows.
 func (r redirecting) Reconsider(refusal resp.Reply) (again, current bool) {
-	if !isMoved(&refusal) && refusal.Cause != resp.CauseHomeKeys || r.cfg.Node.View().Leader == 0 {
+	if !fsm.IsMoved(&refusal) && refusal.Cause != resp.CauseHomeKeys || r.cfg.Node.View().Leader == 0 {
 		return false, false
 	}
 	return true, r.cfg.Engine.Barrier(true) == nil

@@ -186,13 +186,13 @@ func (r routing) reroute(seg *execute.Segment) {
 	r.plan = routeBySlot
 	replies := seg.Request.Replies[:r.firstToSplit(seg)]
 	for i := 0; i < len(replies); {
-		if !isMoved(&replies[i]) {
+		if !fsm.IsMoved(&replies[i]) {
 			r.exec.Answer(seg, i, &replies[i])
 			i++
 			continue
 		}
 		first := i
-		for i < len(replies) && isMoved(&replies[i]) {
+		for i < len(replies) && fsm.IsMoved(&replies[i]) {
 			i++
 		}
 		r.route(seg, first, i)
@@ -222,10 +222,10 @@ func (r routing) Transact(seg *execute.Segment) (err error) {
 		refusal := r.resolveExpected(t.Expected)
 		if !refusal.IsError() {
 			refusal, err = r.transactHere(seg)
-		} else if !isMoved(&refusal) {
+		} else if !fsm.IsMoved(&refusal) {
 			err = execute.ReplyError{Reply: refusal}
 		}
-		return isMoved(&refusal)
+		return fsm.IsMoved(&refusal)
 	}
 	r.beginRouting(r.exec.Cache.Wants())
 	r.router.host.writes = !command.AreExpendable(req.Calls)
