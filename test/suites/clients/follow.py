@@ -72,9 +72,10 @@ def work(number, client, journal):
 
 
 def main():
-    client = connect()
+    # Threads that share a Sentinel object lose nodes from its list: see docs/reference/client-libraries.md.
+    shared = None if options.library == "redis-py-sentinel" else connect()
     with open(options.journal, "a", encoding="ascii") as journal:
-        running = [threading.Thread(target=work, args=(i, client, journal)) for i in range(4)]
+        running = [threading.Thread(target=work, args=(i, shared or connect(), journal)) for i in range(4)]
         for thread in running:
             thread.start()
         for thread in running:

@@ -54,9 +54,10 @@ def work(key, client, journal):
 
 
 def main():
-    client = connect()
+    # Threads that share a Sentinel object lose nodes from its list: see docs/reference/client-libraries.md.
+    shared = None if options.library == "redis-py-sentinel" else connect()
     with open(options.journal, "ab", buffering=0) as journal:
-        running = [threading.Thread(target=work, args=(f"{options.prefix}:{i}", client, journal))
+        running = [threading.Thread(target=work, args=(f"{options.prefix}:{i}", shared or connect(), journal))
                    for i in range(int(options.workers))]
         for thread in running:
             thread.start()
