@@ -406,6 +406,25 @@ func TestHeldMessagesFitLikeQueuedOnes(t *testing.T) {
 	})
 }
 
+// TestHeldMessagesHaveTheOutputLimit: they must not pile up until the fence is passed.
+func TestHeldMessagesHaveTheOutputLimit(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := withCache(1)(t)
+		third := c.Add(1).Nodes[0]
+		third.MustDo("CONFIG", "SET", "client-output-buffer-limit", "pubsub 1mb 0 0")
+		time.Sleep(time.Minute) // a new shard delays its messages
+		listenAt(t, third)
+		c.cache.Nodes[0].LinkTo(third).Delay(time.Second)
+		a := announcer{peer: connectTo(t, c.home.Addr)}
+		a.run([][]string{{"EVAL", announce, "1", "c:key", "1"}}, 1)
+		a.run(slices.Repeat([][]string{{"PUBLISH", "news", strings.Repeat("x", 64<<10)}}, 20), 1)
+
+		if stats := fmt.Sprint(third.MustDo("INFO", "stats")); !strings.Contains(stats, "evicted_clients:1\r") {
+			t.Errorf("the subscriber is still connected:\n%s", stats)
+		}
+	})
+}
+
 // TestOrderAcrossHandback: the node that takes a relayed client back does not know where it has published.
 func TestOrderAcrossHandback(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {

@@ -223,13 +223,14 @@ func (s *Client) Reserve(bytes int) bool {
 	return s.conn.Share().TryTake(connection.Replies, int64(bytes))
 }
 
-// Charge is part of mirror.Client.
-func (s *Client) Charge(bytes int) bool {
-	return s.conn.Share().Force(connection.Replies, int64(bytes))
-}
-
 // Release is part of mirror.Client.
 func (s *Client) Release(bytes int) { s.conn.Share().Give(connection.Replies, int64(bytes)) }
+
+// Defer is part of mirror.Client.
+func (s *Client) Defer(bytes int) bool { return s.conn.Out.Defer(bytes) }
+
+// Undefer is part of mirror.Client.
+func (s *Client) Undefer(bytes int) { s.conn.Out.Undefer(bytes) }
 
 // HasTrackingChannel reports whether the client subscribes to the invalidations of other clients.
 func (s *Client) HasTrackingChannel() bool {

@@ -62,12 +62,12 @@ type Client interface {
 	Disconnect()
 	// Position returns how far the messages of the client's own shard have got.
 	Position() pubsub.Position
-	// Reserve charges spare copies of messages to the client, and reports whether they fit.
+	// Reserve charges spare copies of messages to the client, and reports whether they fit. Release returns the charge.
 	Reserve(bytes int) bool
-	// Charge is Reserve for messages that the client needs. It only fails if the client is disconnected for its memory.
-	Charge(bytes int) bool
-	// Release returns what Reserve or Charge has taken.
 	Release(bytes int)
+	// Defer counts held messages like queued ones, until Undefer. It fails if the client is disconnected for them.
+	Defer(bytes int) bool
+	Undefer(bytes int)
 }
 
 // Events returns the setting notify-keyspace-events. It is nil for a client that gets no events of other shards.

@@ -93,7 +93,7 @@ func (m *merger) push(from shard.ID, encoded []byte) {
 
 // charge charges the client for something that is held, or disconnects it. mu is held.
 func (m *merger) charge(bytes int) bool {
-	fits := m.ctx.Err() == nil && m.client.Charge(bytes)
+	fits := m.ctx.Err() == nil && m.client.Defer(bytes)
 	if !fits {
 		m.fail()
 	}
@@ -145,7 +145,7 @@ func (m *merger) release() {
 				s.held[0] = nil
 				s.held = s.held[1:]
 				m.holding--
-				m.client.Release(heldFenceBytes + len(h.messages))
+				m.client.Undefer(heldFenceBytes + len(h.messages))
 				if len(h.messages) > 0 {
 					m.client.Send(h.messages)
 				}
@@ -171,7 +171,7 @@ func (m *merger) watch() {
 	defer m.mu.Unlock()
 	for _, s := range m.streams {
 		for _, h := range s.held {
-			m.client.Release(heldFenceBytes + len(h.messages))
+			m.client.Undefer(heldFenceBytes + len(h.messages))
 		}
 	}
 }

@@ -59,6 +59,7 @@ type Output struct {
 	queueOnly bool // everything goes through the queue, so that pushes do not cut replies in two
 	held      heldPushes
 	queue     sendQueue
+	deferred  int           // see Defer
 	charged   int           // the memory of queue and held that is charged to the budget
 	drained   chan struct{} // signalled when the queue shrinks
 	stalled   bool          // the client has read nothing for stalledMax
@@ -275,7 +276,7 @@ func (o *Output) PushWithin(b []byte, limit int) { o.push(b, limit, false) }
 func (o *Output) push(b []byte, limit int, isReply bool) {
 	o.traffic.Add(metric.BytesOut, int64(len(b)))
 	o.mu.Lock()
-	waiting := o.queue.bytes + len(o.held.bytes) + len(b)
+	waiting := o.unsent() + len(b)
 	behind := o.failed == nil &&
 		(limit > 0 && waiting > limit || limit == 0 && o.limits.Pushed.Exceeded(waiting, &o.overSince))
 	switch {
@@ -292,6 +293,32 @@ func (o *Output) push(b []byte, limit int, isReply bool) {
 		o.Disconnect(ErrBehind)
 	}
 }
+
+// Defer accounts for n bytes of messages that the caller will push later. Until Undefer, they fall under the same
+// limits as queued ones. It returns false if the client is disconnected for them.
+func (o *Output) Defer(n int) bool {
+	o.mu.Lock()
+	o.deferred += n
+	waiting := o.unsent()
+	behind := o.limits.Pushed.Exceeded(waiting, &o.overSince)
+	o.mu.Unlock()
+	if behind {
+		o.evict(ErrBehind, int64(waiting))
+		return false
+	}
+	return o.share.Force(Replies, int64(n))
+}
+
+// Undefer undoes a successful Defer.
+func (o *Output) Undefer(n int) {
+	o.mu.Lock()
+	o.deferred -= n
+	o.mu.Unlock()
+	o.share.Give(Replies, int64(n))
+}
+
+// unsent returns how far the client is behind. o.mu is held.
+func (o *Output) unsent() int { return o.queue.bytes + len(o.held.bytes) + o.deferred }
 
 // drain writes the queue until it is empty.
 func (o *Output) drain() {
@@ -349,7 +376,7 @@ func (o *Output) wrote(n int) {
 	}
 	o.stalled = o.stalled && n == 0
 	if !o.overSince.IsZero() {
-		o.limits.Pushed.Exceeded(o.queue.bytes, &o.overSince)
+		o.limits.Pushed.Exceeded(o.unsent(), &o.overSince)
 	}
 	if freed {
 		o.settle()

@@ -340,3 +340,22 @@ func TestStalledClientWithoutRoom(t *testing.T) {
 		t.Errorf("%d bytes are still counted", taken)
 	}
 }
+
+func TestDeferredBytesCountAsQueued(t *testing.T) {
+	const limit = 1000
+	limits := limitsOf(QueuedMax)
+	limits.Pushed.Hard.Store(limit)
+	c, _ := pairWithin(t, limits)
+	c.Out.EnablePush()
+	if !c.Out.Defer(limit) || limits.Budget.Taken(Replies) != limit {
+		t.Fatalf("within the limit, %d bytes are charged", limits.Budget.Taken(Replies))
+	}
+	c.Out.Undefer(limit)
+	if !c.Out.Defer(limit) || limits.Budget.Taken(Replies) != limit {
+		t.Fatalf("after Undefer and Defer, %d bytes are charged", limits.Budget.Taken(Replies))
+	}
+	c.Out.Push([]byte("x"))
+	if !c.Out.HasFailed() {
+		t.Error("the client may exceed the limit")
+	}
+}
