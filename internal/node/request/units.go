@@ -119,8 +119,8 @@ func settleTransactions(req *fsm.Request) {
 		}
 		for i := range replies {
 			switch reply := &replies[i]; {
-			case reply.ForExec, reply.Cause != resp.CauseMoved && fsm.LackedRoom(reply) == 0:
-			case wrote && reply.Cause != resp.CauseMoved:
+			case reply.ForExec, !fsm.IsMoved(reply) && fsm.LackedRoom(reply) == 0:
+			case wrote && !fsm.IsMoved(reply):
 				reply.Cause = resp.NoCause
 			default:
 				fill(replies, mark.Failure(*reply))
