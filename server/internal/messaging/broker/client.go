@@ -227,10 +227,10 @@ func (s *Client) Reserve(bytes int) bool {
 func (s *Client) Release(bytes int) { s.conn.Share().Give(connection.Replies, int64(bytes)) }
 
 // Defer is part of mirror.Client.
-func (s *Client) Defer(bytes int) bool { return s.conn.Out.Defer(bytes) }
+func (s *Client) Defer(bytes, overhead int) bool { return s.conn.Out.Defer(bytes, overhead) }
 
 // Undefer is part of mirror.Client.
-func (s *Client) Undefer(bytes int) { s.conn.Out.Undefer(bytes) }
+func (s *Client) Undefer(bytes, overhead int) { s.conn.Out.Undefer(bytes, overhead) }
 
 // HasTrackingChannel reports whether the client subscribes to the invalidations of other clients.
 func (s *Client) HasTrackingChannel() bool {

@@ -65,9 +65,9 @@ type Client interface {
 	// Reserve charges spare copies of messages to the client, and reports whether they fit. Release returns the charge.
 	Reserve(bytes int) bool
 	Release(bytes int)
-	// Defer counts held messages like queued ones, until Undefer. It fails if the client is disconnected for them.
-	Defer(bytes int) bool
-	Undefer(bytes int)
+	// Defer counts held messages like queued ones, until Undefer. It fails if the client gets no more output.
+	Defer(bytes, overhead int) bool
+	Undefer(bytes, overhead int)
 }
 
 // Events returns the setting notify-keyspace-events. It is nil for a client that gets no events of other shards.

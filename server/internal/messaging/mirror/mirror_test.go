@@ -132,9 +132,9 @@ func (s *scene) Reserve(bytes int) bool {
 	return true
 }
 
-func (s *scene) Defer(bytes int) bool { return s.Reserve(bytes) }
+func (s *scene) Defer(bytes, overhead int) bool { return s.Reserve(bytes + overhead) }
 
-func (s *scene) Undefer(bytes int) { s.Release(bytes) }
+func (s *scene) Undefer(bytes, overhead int) { s.Release(bytes + overhead) }
 
 func (s *scene) Release(bytes int) { s.reserved.Add(-int64(bytes)) }
 

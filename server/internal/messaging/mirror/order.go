@@ -85,19 +85,15 @@ func (m *merger) push(from shard.ID, encoded []byte) {
 	defer m.mu.Unlock()
 	if m.holding == 0 || len(m.stream(from).held) == 0 {
 		m.client.Send(encoded)
-	} else if held := m.stream(from).held; m.charge(len(encoded)) {
+	} else if held := m.stream(from).held; m.charge(len(encoded), 0) {
 		last := held[len(held)-1]
 		last.messages = append(last.messages, encoded...)
 	}
 }
 
-// charge charges the client for something that is held, or disconnects it. mu is held.
-func (m *merger) charge(bytes int) bool {
-	fits := m.ctx.Err() == nil && m.client.Defer(bytes)
-	if !fits {
-		m.fail()
-	}
-	return fits
+// charge charges the client for something that is to be held, and reports whether it still needs that. mu is held.
+func (m *merger) charge(bytes, overhead int) bool {
+	return m.ctx.Err() == nil && m.client.Defer(bytes, overhead)
 }
 
 // fence takes the next fence of a shard. The caller then passes its stamp to reach.
@@ -109,7 +105,7 @@ func (m *merger) fence(from shard.ID, stamp pubsub.Stamp, awaited pubsub.Fence) 
 	defer m.mu.Unlock()
 	s := m.stream(from)
 	mustHold := len(s.held) > 0 || !m.hasPassed(awaited)
-	if mustHold && m.charge(heldFenceBytes) {
+	if mustHold && m.charge(0, heldFenceBytes) {
 		held := &heldFence{stamp: stamp, awaited: awaited, arrived: time.Now(), passed: make(chan struct{})}
 		s.held = append(s.held, held)
 		m.holding++
@@ -145,7 +141,7 @@ func (m *merger) release() {
 				s.held[0] = nil
 				s.held = s.held[1:]
 				m.holding--
-				m.client.Undefer(heldFenceBytes + len(h.messages))
+				m.client.Undefer(len(h.messages), heldFenceBytes)
 				if len(h.messages) > 0 {
 					m.client.Send(h.messages)
 				}
@@ -171,7 +167,7 @@ func (m *merger) watch() {
 	defer m.mu.Unlock()
 	for _, s := range m.streams {
 		for _, h := range s.held {
-			m.client.Undefer(heldFenceBytes + len(h.messages))
+			m.client.Undefer(len(h.messages), heldFenceBytes)
 		}
 	}
 }

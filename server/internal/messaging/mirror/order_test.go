@@ -67,9 +67,4 @@ func TestFences(t *testing.T) {
 		time.Sleep(timeout)
 		s.want("", true)
 	})
-	play(t, "there is no memory", gate.OrderedMessages, func(s *scene) {
-		s.crowded.Store(true)
-		s.Fence(fenceAt(1, 1).Stamp, fenceAt(2, 2))
-		s.want("", true)
-	})
 }

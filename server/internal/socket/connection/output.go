@@ -59,8 +59,8 @@ type Output struct {
 	queueOnly bool // everything goes through the queue, so that pushes do not cut replies in two
 	held      heldPushes
 	queue     sendQueue
-	deferred  int           // see Defer
-	charged   int           // the memory of queue and held that is charged to the budget
+	deferred  deferredPushes
+	charged   int           // the memory of queue, held and deferred that is charged to the budget
 	drained   chan struct{} // signalled when the queue shrinks
 	stalled   bool          // the client has read nothing for stalledMax
 	overSince time.Time     // since when the queue exceeds the soft limit
@@ -198,9 +198,9 @@ func (o *Output) isFull() bool {
 	return o.queue.bytes > QueuedMax || o.queue.bytes > queuedPiece && !o.share.MayQueue()
 }
 
-// settle adjusts the charge to the memory that the queue and the held pushes take now. o.mu is held.
+// settle adjusts the charge to the memory that the queue and the held and deferred pushes take now. o.mu is held.
 func (o *Output) settle() {
-	due := max(o.queue.capacity+cap(o.held.bytes)-queuedPiece, 0)
+	due := max(o.queue.capacity+cap(o.held.bytes)+o.deferred.memory-queuedPiece, 0)
 	if due < o.charged {
 		o.share.Give(Replies, int64(o.charged-due))
 	} else if due > o.charged && !o.share.Force(Replies, int64(due-o.charged)) {
@@ -294,31 +294,38 @@ func (o *Output) push(b []byte, limit int, isReply bool) {
 	}
 }
 
-// Defer accounts for n bytes of messages that the caller will push later. Until Undefer, they fall under the same
-// limits as queued ones. It returns false if the client is disconnected for them.
-func (o *Output) Defer(n int) bool {
+// Defer accounts for messages that the caller will push later, and for other memory that it needs to keep them. Until
+// Undefer, the messages fall under the same limits as queued ones. It returns false if the client gets no more output.
+func (o *Output) Defer(bytes, overhead int) bool {
 	o.mu.Lock()
-	o.deferred += n
-	waiting := o.unsent()
-	behind := o.limits.Pushed.Exceeded(waiting, &o.overSince)
+	o.addDeferred(bytes, overhead)
+	failed := o.failed != nil
+	behind := !failed && bytes > 0 && o.limits.Pushed.Exceeded(o.unsent(), &o.overSince)
 	o.mu.Unlock()
 	if behind {
-		o.evict(ErrBehind, int64(waiting))
-		return false
+		o.Disconnect(ErrBehind)
 	}
-	return o.share.Force(Replies, int64(n))
+	return !failed && !behind
 }
 
-// Undefer undoes a successful Defer.
-func (o *Output) Undefer(n int) {
+// Undefer undoes Defer.
+func (o *Output) Undefer(bytes, overhead int) {
 	o.mu.Lock()
-	o.deferred -= n
-	o.mu.Unlock()
-	o.share.Give(Replies, int64(n))
+	defer o.mu.Unlock()
+	o.addDeferred(-bytes, -overhead)
+}
+
+// addDeferred changes what is deferred, unless drop has already returned the whole charge. o.mu is held.
+func (o *Output) addDeferred(bytes, overhead int) {
+	if o.failed == nil {
+		o.deferred.bytes += bytes
+		o.deferred.memory += bytes + overhead
+		o.settle()
+	}
 }
 
 // unsent returns how far the client is behind. o.mu is held.
-func (o *Output) unsent() int { return o.queue.bytes + len(o.held.bytes) + o.deferred }
+func (o *Output) unsent() int { return o.queue.bytes + len(o.held.bytes) + o.deferred.bytes }
 
 // drain writes the queue until it is empty.
 func (o *Output) drain() {
@@ -427,14 +434,17 @@ func (o *Output) drop(err error) {
 	o.share.Give(Replies, int64(o.charged))
 	o.queue = sendQueue{}
 	o.held.bytes = nil
+	o.deferred = deferredPushes{}
 	o.charged = 0
 	signal(o.drained)
 }
 
 // Disconnect disconnects a client that does not read its output fast enough.
 func (o *Output) Disconnect(reason error) {
-	_, queued := o.Queued()
-	o.evict(reason, int64(queued))
+	o.mu.Lock()
+	unsent := o.unsent()
+	o.mu.Unlock()
+	o.evict(reason, int64(unsent))
 }
 
 // evict disconnects a client that holds the given bytes, and reports that to Limits.OnDisconnect.

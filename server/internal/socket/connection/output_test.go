@@ -341,21 +341,40 @@ func TestStalledClientWithoutRoom(t *testing.T) {
 	}
 }
 
-func TestDeferredBytesCountAsQueued(t *testing.T) {
-	const limit = 1000
+func TestDeferredPushes(t *testing.T) {
+	const limit = 1 << 20
+	var reported int64
 	limits := limitsOf(QueuedMax)
 	limits.Pushed.Hard.Store(limit)
+	limits.OnDisconnect = func(_ net.Addr, _ error, bytes int64) { reported = bytes }
+	charged := func() int64 { return limits.Budget.Taken(Replies) }
+
 	c, _ := pairWithin(t, limits)
 	c.Out.EnablePush()
-	if !c.Out.Defer(limit) || limits.Budget.Taken(Replies) != limit {
-		t.Fatalf("within the limit, %d bytes are charged", limits.Budget.Taken(Replies))
+	for range 2 {
+		// The overhead takes memory, but the client is not behind by it.
+		if !c.Out.Defer(limit, limit) || charged() != 2*limit-queuedPiece {
+			t.Fatalf("at the limit, %d bytes are charged", charged())
+		}
+		c.Out.Undefer(limit, limit)
 	}
-	c.Out.Undefer(limit)
-	if !c.Out.Defer(limit) || limits.Budget.Taken(Replies) != limit {
-		t.Fatalf("after Undefer and Defer, %d bytes are charged", limits.Budget.Taken(Replies))
-	}
+	c.Out.Defer(limit, 0)
 	c.Out.Push([]byte("x"))
-	if !c.Out.HasFailed() {
-		t.Error("the client may exceed the limit")
+	c.Out.Undefer(limit, 0)
+	if reported != limit || charged() != 0 {
+		t.Errorf("beyond the limit, %d bytes are reported, and %d stay charged", reported, charged())
+	}
+
+	// The socket of a client that has left may still hold its writes, so it must stay open.
+	reported = 0
+	left, _ := pairWithin(t, limits)
+	left.Out.loseReader(io.ErrClosedPipe)
+	if left.Out.Defer(2*limit, 0) || reported != 0 || charged() != 0 {
+		t.Errorf("for a client that has left, %d bytes are reported, and %d charged", reported, charged())
+	}
+
+	crowding, _ := pairWithin(t, limitsOf(overflowBase))
+	if crowding.Out.Defer(0, 2*overflowBase) || !crowding.Out.HasFailed() {
+		t.Error("a client that overflows the budget still gets output")
 	}
 }

@@ -82,6 +82,12 @@ func (h *heldPushes) take() (pushes []byte) {
 	return pushes
 }
 
+// deferredPushes is the size of the messages that are kept outside the connection: see Output.Defer.
+type deferredPushes struct {
+	bytes  int
+	memory int // including the overhead
+}
+
 // piecePool has buffers of queuedPiece bytes. Most clients read a message at once, and need a buffer only briefly.
 var piecePool = sync.Pool{New: func() any { return new([queuedPiece]byte) }}
 
