@@ -177,8 +177,7 @@ func (o otherClients) totals() info.ClientTotals {
 		t.Count++
 		t.Subscribers += syntax.OneIf(s.Subs.Subscribed())
 		t.LargestInput = max(t.LargestInput, s.Profile.PipelineBytes.Load())
-		_, queued := s.Conn.Out.Queued()
-		t.LargestOutput = max(t.LargestOutput, int64(queued))
+		t.LargestOutput = max(t.LargestOutput, int64(s.Conn.Out.Unsent()))
 	}
 	return t
 }

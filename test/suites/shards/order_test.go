@@ -417,8 +417,12 @@ func TestHeldMessagesHaveTheOutputLimit(t *testing.T) {
 		c.cache.Nodes[0].LinkTo(third).Delay(time.Second)
 		a := announcer{peer: connectTo(t, c.home.Addr)}
 		a.run([][]string{{"EVAL", announce, "1", "c:key", "1"}}, 1)
-		a.run(slices.Repeat([][]string{{"PUBLISH", "news", strings.Repeat("x", 64<<10)}}, 20), 1)
-
+		overHalf := slices.Repeat([][]string{{"PUBLISH", "news", strings.Repeat("x", 64<<10)}}, 10)
+		a.run(overHalf, 1)
+		if list := fmt.Sprint(third.MustDo("CLIENT", "LIST", "TYPE", "pubsub")); !strings.Contains(list, " omem=655") {
+			t.Errorf("CLIENT LIST does not show the held messages: %s", list)
+		}
+		a.run(overHalf, 1)
 		if stats := fmt.Sprint(third.MustDo("INFO", "stats")); !strings.Contains(stats, "evicted_clients:1\r") {
 			t.Errorf("the subscriber is still connected:\n%s", stats)
 		}

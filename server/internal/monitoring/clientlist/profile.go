@@ -128,7 +128,8 @@ func (p *Profile) Describe(e *Entry, conn *connection.Conn, now time.Duration) L
 		ArgBytes:     p.argBytes.Load(),
 	}
 	p.mu.Unlock()
-	e.OutputPieces, e.OutputBytes = conn.Out.Queued()
+	e.OutputPieces, _ = conn.Out.Queued()
+	e.OutputBytes = conn.Out.Unsent()
 	if conn.Executing() {
 		e.QueryBytes = p.PipelineBytes.Load()
 	}

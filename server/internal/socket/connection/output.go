@@ -290,7 +290,7 @@ func (o *Output) push(b []byte, limit int, isReply bool) {
 	}
 	o.mu.Unlock()
 	if behind {
-		o.Disconnect(ErrBehind)
+		o.evict(ErrBehind, int64(waiting))
 	}
 }
 
@@ -324,7 +324,13 @@ func (o *Output) addDeferred(bytes, overhead int) {
 	}
 }
 
-// unsent returns how far the client is behind. o.mu is held.
+// Unsent returns how far the client is behind: the queued bytes, and the messages that may not be queued yet.
+func (o *Output) Unsent() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.unsent()
+}
+
 func (o *Output) unsent() int { return o.queue.bytes + len(o.held.bytes) + o.deferred.bytes }
 
 // drain writes the queue until it is empty.
@@ -440,12 +446,7 @@ func (o *Output) drop(err error) {
 }
 
 // Disconnect disconnects a client that does not read its output fast enough.
-func (o *Output) Disconnect(reason error) {
-	o.mu.Lock()
-	unsent := o.unsent()
-	o.mu.Unlock()
-	o.evict(reason, int64(unsent))
-}
+func (o *Output) Disconnect(reason error) { o.evict(reason, int64(o.Unsent())) }
 
 // evict disconnects a client that holds the given bytes, and reports that to Limits.OnDisconnect.
 func (o *Output) evict(reason error, bytes int64) {

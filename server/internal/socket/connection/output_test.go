@@ -361,7 +361,7 @@ func TestDeferredPushes(t *testing.T) {
 	c.Out.Defer(limit, 0)
 	c.Out.Push([]byte("x"))
 	c.Out.Undefer(limit, 0)
-	if reported != limit || charged() != 0 {
+	if reported != limit+1 || charged() != 0 {
 		t.Errorf("beyond the limit, %d bytes are reported, and %d stay charged", reported, charged())
 	}
 
