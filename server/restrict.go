@@ -70,7 +70,11 @@ func (s *Server) checkStoredRestriction() {
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.RequestTimeout)
 	defer cancel()
 	await.Until(ctx, restrictionPoll, func() bool { return s.engine.View().Leader != 0 && s.users.ReadLatest() == nil })
-	if s.ctx.Err() != nil || !isRestricted(s.users.Current()) {
+	if s.ctx.Err() != nil {
+		return
+	}
+	if !isRestricted(s.users.Current()) {
+		s.log.Debug("the cluster does not restrict its default user, so the Raft port needs no secret")
 		return
 	}
 	if err := s.mayRestrict(); err != nil {

@@ -82,9 +82,11 @@ func startExposedPair(t *testing.T, secondArgs ...string) (first, second *harnes
 	t.Helper()
 	start := func(args ...string) *harness.Node {
 		p, raft := newExposed(t, args...)
-		p.Args = append(p.Args, "--protected-mode=no", "--raft-advertise", raft)
+		p.Args = append(p.Args, "--protected-mode=no", "--raft-advertise", raft, "--log-level", "debug")
 		p.Start()
 		p.MustWrite("SET", "k", "v")
+		// Until this check, the node takes a new password for one that was stored before its start, and exits.
+		harness.AwaitLine(p, "the Raft port needs no secret")
 		return p
 	}
 	first = start()

@@ -29,6 +29,15 @@ func restartAdding(p *harness.Node, flags ...string) {
 	p.Start()
 }
 
+// awaitFirstRecord waits until a new cluster has recorded its startup values. Only later changes of them are edits.
+func awaitFirstRecord(t *testing.T, do func(words ...string) (any, error)) {
+	t.Helper()
+	nodetest.Eventually(t, "the first values are recorded", func() bool {
+		entries, _ := do("RAFT", "LOG", "1", "1000")
+		return strings.Contains(fmt.Sprint(entries), "NODE|STARTUP")
+	})
+}
+
 // mustRepeat sends an idempotent command until it succeeds.
 func mustRepeat(t *testing.T, p *harness.Node, words ...string) {
 	t.Helper()
@@ -62,6 +71,7 @@ func TestFlagsCountWhenAllNodesAgree(t *testing.T) {
 	first := harness.NewMember(t, 1)
 	first.Start()
 	mustRepeat(t, first, "CONFIG", "SET", "set-max-intset-entries", "512") // the default
+	awaitFirstRecord(t, first.Do)
 	second := harness.NewMember(t, 2, first.Addr)
 	second.Args = append(second.Args, flags...)
 	second.Start()
@@ -119,6 +129,7 @@ func TestPasswordThatIsGivenLater(t *testing.T) {
 	first := harness.NewMember(t, 1)
 	first.Start()
 	mustRepeat(t, first, "ACL", "SETUSER", "prometheus", "on", ">scrape", "+info")
+	awaitFirstRecord(t, first.Do)
 	web, sentinel := ports.Cluster.Free(t), ports.Cluster.Free(t)
 	second := harness.NewMember(t, 2, first.Addr)
 	second.Args = append(second.Args, "--requirepass", "own", "--http-listen", web, "--sentinel-port",
@@ -168,6 +179,7 @@ func TestACLFileThatIsGivenLater(t *testing.T) {
 	if _, err := login(t, p, "default", "sesame").DoInTime("CONFIG", "SET", "requirepass", ""); err != nil {
 		t.Fatal(err)
 	}
+	awaitFirstRecord(t, p.Do)
 	restartAdding(p, "--aclfile",
 		harness.WriteFile(t, dir, "closed.acl", "user default off\nuser admin on >root ~* +@all\nuser old on >other\n"))
 	mustDemandPassword(t, p)
@@ -193,10 +205,7 @@ func TestEditedUsers(t *testing.T) {
 			return err == nil
 		})
 	}
-	nodetest.Eventually(t, "the first values are recorded", func() bool {
-		entries, _ := admin.Do("RAFT", "LOG", "1", "1000")
-		return strings.Contains(fmt.Sprint(entries), "NODE|STARTUP")
-	})
+	awaitFirstRecord(t, admin.Do)
 	for _, p := range c {
 		awaitLogin(t, p, "former", "pw")
 		restartAdding(p, "--requirepass", "new-sesame", "--aclfile", after)
