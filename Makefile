@@ -14,7 +14,7 @@ export CGO_ENABLED = 0
 .PHONY: help
 .PHONY: build test lint generate ci compat race simulate bench test-all
 .PHONY: torture soak unattended partitions damage fuzz
-.PHONY: servers processes clients metrics api arm macos race-quick race-packages race-nodes lint-modules cover stages
+.PHONY: servers processes clients metrics arm macos race-quick race-packages race-nodes lint-modules cover stages
 .PHONY: container drop-in helm cli install-test reproduce vuln
 .PHONY: install uninstall man image release notices screenshots
 
@@ -133,9 +133,6 @@ clients: ## Test client libraries against three nodes across kill -9; test/suite
 
 metrics: ## Check a three-node cluster's Prometheus metrics across kill -9; needs redis, curl and promtool.
 	test/suites/metrics/run
-
-api: ## Check that the last release's API is intact and that every addition is documented.
-	go test -count=1 -tags e2e -v -run '^TestAPIOfLastRelease$$' ./test/suites/exports
 
 # These packages must compute identical floating-point results on every architecture. A fused multiply-add rounds only
 # once, so convert a product to float64 wherever the compiler could fuse it with a sum.

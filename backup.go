@@ -254,7 +254,7 @@ func (a *Archive) Verify(ctx context.Context, cfg Config, line uint64) (intact [
 }
 
 func (a *Archive) open(ctx context.Context, cfg Config, line uint64) (recovery.Options, *archive.History, error) {
-	cfg = Config{Commands: cfg.Commands, CacheBytes: cfg.CacheBytes, Internal: cfg.Internal}
+	cfg = Config{Commands: cfg.Commands, CacheBytes: cfg.CacheBytes, Options: cfg.Options}
 	opts, err := cfg.resolve().RecoveryOptions()
 	if err != nil {
 		return opts, nil, err
@@ -315,7 +315,7 @@ type ShardTarget struct {
 func ShardTargets(
 	ctx context.Context, cfg Config, source ArchiveSource, others []string, at time.Time,
 ) (targets []ShardTarget, _ error) {
-	opts, err := Config{CacheBytes: cfg.CacheBytes, Internal: cfg.Internal}.resolve().RecoveryOptions()
+	opts, err := Config{CacheBytes: cfg.CacheBytes, Options: cfg.Options}.resolve().RecoveryOptions()
 	if err != nil {
 		return nil, err
 	}

@@ -189,8 +189,8 @@ type Config struct {
 	// Starting is reserved for the redoubt binary, which answers clients while the node waits to start. It must not
 	// block.
 	Starting func(command.Desk)
-	// Internal holds the options that only the redoubt binary sets. It is not part of the API.
-	Internal node.Options
+	// Options are reserved for the redoubt binary.
+	node.Options
 
 	// Commands are the application's custom commands. Nodes with different commands reject each other, except for
 	// commands introduced by a later version of the application (see Command.Added).
@@ -314,7 +314,7 @@ func (c Config) resolve() node.Config {
 		Commands:             specs(c.Commands),
 		CommandSet:           c.CommandSet,
 		Logger:               c.Logger,
-		Options:              c.Internal,
+		Options:              c.Options,
 	}
 }
 

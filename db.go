@@ -135,7 +135,7 @@ func (d *DB) Atomic(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 
 func (d *DB) atomic(ctx context.Context, watched *Watched, cmds []Cmd) ([]Reply, error) {
 	r := request{db: d, req: fsm.Request{Atomic: true, Watched: watched.seen}}
-	r.req.Internal.Absent = watched.absent
+	r.req.Absent = watched.absent
 	for _, cmd := range cmds {
 		spec, args, err := d.resolve(ctx, cmd)
 		switch {
@@ -183,7 +183,7 @@ func (d *DB) Watch(ctx context.Context, keys ...string) (*Watched, error) {
 	call := command.WatchCall(d.db, names)
 	req := &fsm.Request{Calls: []fsm.Call{call}, NoTouch: true}
 	absent := absentkeys.NewWatch(d.db, names)
-	req.Internal.Absent = []*absentkeys.Watch{absent}
+	req.Absent = []*absentkeys.Watch{absent}
 	if err := d.execute(ctx, req); err != nil {
 		absent.Close()
 		return nil, err
@@ -223,12 +223,12 @@ func (d *DB) resolve(ctx context.Context, cmd Cmd) (*command.Spec, [][]byte, err
 	if err != nil {
 		return nil, nil, err
 	}
-	spec, refusal := d.node.node.Table().Admit(args, d.node)
+	spec, refusal := d.node.node.Table().Admit(args, d.node.node)
 	if refusal.Cause == resp.CauseNotEnabled {
 		if err := d.node.node.AwaitVersions(ctx); err != nil {
 			return nil, nil, err
 		}
-		spec, refusal = d.node.node.Table().Admit(args, d.node)
+		spec, refusal = d.node.node.Table().Admit(args, d.node.node)
 	}
 	if spec == nil {
 		return nil, nil, Error(refusal.Text)

@@ -3,16 +3,22 @@ package redoubt_test
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"time"
 
+	"go.uber.org/zap"
+
 	"redoubt"
+	"redoubt/metrics"
 	"redoubt/server"
+	"redoubt/web"
 	"redoubt/wire"
 )
 
@@ -199,7 +205,7 @@ func ExampleNode_Backup() {
 }
 
 // Serve Redis clients from an embedded node.
-func ExampleEngine() {
+func ExampleNode_Engine() {
 	dir := temporary()
 	defer os.RemoveAll(dir)
 	node := must(redoubt.Open(redoubt.Config{DataDir: dir}))
@@ -219,6 +225,43 @@ func ExampleEngine() {
 	// Output:
 	// "+OK\r\n"
 	// client
+}
+
+// Serve HTTP and metrics beside Redis clients.
+func ExampleNode_Figures() {
+	dir := temporary()
+	defer os.RemoveAll(dir)
+	node := must(redoubt.Open(redoubt.Config{DataDir: dir}))
+	defer node.Close()
+	srv := server.New(server.Config{}, node.Table(), node.Engine())
+	defer srv.Close()
+	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	pages := web.New(web.Config{}, srv)
+	pages.Handle("/metrics", []string{"INFO"}, metrics.Handler(node, srv, nil))
+	go pages.Serve(ln)
+	defer pages.Shutdown(context.Background())
+
+	node.Do(context.Background(), "SET", "greeting", "hello")
+	page := must(http.Get("http://" + ln.Addr().String() + "/metrics"))
+	defer page.Body.Close()
+	fmt.Println(page.Status)
+	// Output: 200 OK
+}
+
+// Protect the connections between nodes and those of clients with TLS.
+func Example_tls() {
+	ctx, logger := context.Background(), zap.NewNop()
+	secrets := must(wire.LoadSecrets("cluster.secret", logger))
+	peers := must(wire.LoadCerts(wire.Files{Cert: "node.crt", Key: "node.key", CA: "nodes-ca.crt"}, logger))
+	clients := must(wire.LoadCerts(wire.Files{Cert: "server.crt", Key: "server.key"}, logger))
+	go wire.Watch(ctx, secrets, peers, clients)
+	node := must(redoubt.Open(redoubt.Config{Secrets: secrets, PeerTLS: redoubt.TLSRequire, PeerCerts: peers}))
+	defer node.Close()
+
+	srv := server.New(server.Config{}, node.Table(), node.Engine())
+	defer srv.Shutdown(ctx)
+	ln := must(net.Listen("tcp", "127.0.0.1:6380"))
+	go srv.Serve(srv.Secure(ln, clients.Server(wire.AuthNo, tls.VersionTLS12)))
 }
 
 // Register hooks, and run a job on the leader only.

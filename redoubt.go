@@ -175,10 +175,10 @@ func (n *Node) WaitReplicas(ctx context.Context, count int) (int, error) {
 // Staleness returns an upper bound on the age of this node's state: the state contains every write that was
 // acknowledged longer ago than that. The result is negative until the leader has confirmed the state for the first
 // time.
-func (n *Node) Staleness() time.Duration { return n.node.CatchUp().Staleness() }
+func (n *Node) Staleness() time.Duration { return n.node.Staleness() }
 
 // SetMaxStaleness changes Config.MaxStaleness. Zero or a negative value removes the bound.
-func (n *Node) SetMaxStaleness(limit time.Duration) { n.node.CatchUp().SetMaxStaleness(limit) }
+func (n *Node) SetMaxStaleness(limit time.Duration) { n.node.SetMaxStaleness(limit) }
 
 // SetReplicaReadOnly changes Config.ReplicaReadOnly.
 func (n *Node) SetReplicaReadOnly(on bool) { n.node.SetReplicaReadOnly(on) }

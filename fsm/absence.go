@@ -115,7 +115,7 @@ func (l *eventLog) reportCreated(changes *changeset.Set, ks *keyspace.State) {
 	e := &l.effects
 	if e.Left != nil { // another shard could create such a key before its slot returns
 		l.absent.Search(func(k absentkeys.Key) bool {
-			_, gone := e.Internal.Takes(e.Left, k.DB, []byte(k.Name), Slot([]byte(k.Name)))
+			_, gone := e.Takes(e.Left, k.DB, []byte(k.Name), Slot([]byte(k.Name)))
 			return gone
 		})
 	}

@@ -34,14 +34,14 @@ func newAbsencePair(t *testing.T) *absencePair {
 	p.do(t, 1, "SET lock 1 0")
 	p.do(t, 2, "SET lock 1 1") // expired
 	p.do(t, 3, "SET lock 1 1050")
-	p.req.Internal.Absent = []*absentkeys.Watch{absentkeys.NewWatch(0, [][]byte{[]byte("lock")})}
+	p.req.Absent = []*absentkeys.Watch{absentkeys.NewWatch(0, [][]byte{[]byte("lock")})}
 	p.readIsStale()
 	return p
 }
 
 func (p *absencePair) readIsStale() bool {
 	req := &Request{Watched: p.req.Watched, Calls: calls(0, "GET ran")}
-	req.Internal.Absent = p.req.Internal.Absent
+	req.Absent = p.req.Absent
 	if _, err := p.here.Read(req, 0); err != nil {
 		p.t.Fatal(err)
 	}
@@ -60,11 +60,11 @@ func (p *absencePair) run(script string) {
 // exec proposes the transaction as a node does. meanwhile runs between each check of the node and its entry.
 func (p *absencePair) exec(meanwhile func(attempt int)) (executed bool) {
 	for attempt := range 3 {
-		created, unseen := absentkeys.Check(p.req.Internal.Absent)
+		created, unseen := absentkeys.Check(p.req.Absent)
 		if created {
 			return false
 		}
-		p.req.Internal.Absence.Unseen = unseen
+		p.req.Absence.Unseen = unseen
 		if err := p.there.Close(); err != nil {
 			p.t.Fatal(err)
 		}
@@ -143,8 +143,8 @@ func TestAbsenceTakesTwoAttemptsAtMost(t *testing.T) {
 	} {
 		p := newAbsencePair(t)
 		p.do(t, 0, "SET old 1 0")
-		if !p.exec(func(int) { p.run(script) }) || p.req.Internal.Doubts != doubts {
-			t.Errorf("%s: stale %v after %d doubts", script, p.req.Stale, p.req.Internal.Doubts)
+		if !p.exec(func(int) { p.run(script) }) || p.req.Doubts != doubts {
+			t.Errorf("%s: stale %v after %d doubts", script, p.req.Stale, p.req.Doubts)
 		}
 		if p.here.applier.tx.ks.Traps != nil {
 			t.Errorf("%s: traps are left", script)
@@ -155,13 +155,13 @@ func TestAbsenceTakesTwoAttemptsAtMost(t *testing.T) {
 // Clients that watch the same key must not use up each other's traps, nor leave them for ever.
 func TestTrapsBelongToTheirTransaction(t *testing.T) {
 	p := newAbsencePair(t)
-	_, p.req.Internal.Absence.Unseen = absentkeys.Check(p.req.Internal.Absent)
+	_, p.req.Absence.Unseen = absentkeys.Check(p.req.Absent)
 	clients := []*Request{new(*p.req), new(*p.req), new(*p.req)}
 	p.run(churn)
 	p.apply(t, clients...)
 	p.run(churn)
 	p.apply(t, clients[:2]...)
-	if slices.ContainsFunc(clients[:2], func(r *Request) bool { return r.Postponed || r.Internal.Doubts != 1 }) {
+	if slices.ContainsFunc(clients[:2], func(r *Request) bool { return r.Postponed || r.Doubts != 1 }) {
 		t.Error("a second attempt is in doubt")
 	}
 	p.now += trapMillis
@@ -175,7 +175,7 @@ func TestWatchDoesNotOutliveItsMachine(t *testing.T) {
 	if err := p.here.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if created, _ := absentkeys.Check(p.req.Internal.Absent); !created {
+	if created, _ := absentkeys.Check(p.req.Absent); !created {
 		t.Error("a snapshot could hide the creation of a key")
 	}
 }

@@ -163,7 +163,7 @@ func (a *applier) publish(before *Ownership, show func(ks *keyspace.State)) erro
 	err := tx.store.Publish(tx.changes, &a.state, func() {
 		tx.events.complete(tx.changes, tx.ks, &tx.env.users)
 		tx.env.expiry.Publish(&tx.cursors, tx.changes, &tx.store.State().Keyspace, tx.ks)
-		tx.events.effects.Left, tx.events.effects.Internal.Departure = slotsLeft(before, tx.Ownership())
+		tx.events.effects.Left, tx.events.effects.Departure = slotsLeft(before, tx.Ownership())
 		tx.events.reportCreated(tx.changes, tx.ks)
 		show(tx.ks)
 	})
@@ -173,7 +173,7 @@ func (a *applier) publish(before *Ownership, show func(ks *keyspace.State)) erro
 	a.state.Meta = nil
 	tx.rows.ReleaseAll()
 	if r := tx.replication(); r.Offset != 0 { // also without a target, so that the observer sees the stream end
-		tx.events.effects.Internal.Replicated = tx.replicator.Take(r, a.state.Applied.Index)
+		tx.events.effects.Replicated = tx.replicator.Take(r, a.state.Applied.Index)
 	}
 	tx.events.deliver()
 	tx.lookups.report(&tx.env.counters)
@@ -238,7 +238,7 @@ func (a *applier) apply(e *Entry) error {
 		if b.Local != nil {
 			waited := tx.rows.Stats.DiskWait
 			b.Local.run(func() { err = a.runRequest(b.Local, payload.IsUnit(b.Payload, tx.Version())) })
-			b.Local.Internal.Cold = b.Local.Internal.Cold || tx.rows.Stats.DiskWait > waited
+			b.Local.Cold = b.Local.Cold || tx.rows.Stats.DiskWait > waited
 		} else {
 			tx.watch.foreign++
 			err = a.runPayload(b.Payload)
@@ -275,7 +275,7 @@ func (a *applier) beginEntry(e *Entry) {
 	if e.Meta != nil {
 		state.Meta, tx.ks.MetaSum = e.Meta, xxhash.Sum64(e.Meta)
 	}
-	if e.Internal.AcceptsLoss {
+	if e.AcceptsLoss {
 		tx.replication().EndLineage()
 	}
 	if e.Succeeds {

@@ -26,14 +26,14 @@ func (a *applier) runRequest(req *Request, together bool) error {
 		return nil
 	}
 	tx.setRequest(req)
-	tx.request.allowance = req.Internal.Allowance
-	tx.request.awaited = req.Internal.Awaited
+	tx.request.allowance = req.Allowance
+	tx.request.awaited = req.Awaited
 	tx.changes.SetClient(req.Client)
 	tx.replies.ofReads, tx.cost.ofReads = 0, 0
 	defer func() {
 		req.Denied = tx.result.denied
 		req.NeedsLog = tx.result.needsLog
-		req.Internal.Timed += tx.result.timed
+		req.Timed += tx.result.timed
 		tx.setRequest(nil)
 		tx.changes.SetClient(0)
 	}()
@@ -45,9 +45,9 @@ func (a *applier) runRequest(req *Request, together bool) error {
 	if req.Stale || tx.failed() {
 		return nil
 	}
-	req.Internal.Absence.Traps = tx.trapUnlessAbsent(req.Watched, req.Internal.Absence)
-	if req.Internal.Absence.Traps != 0 {
-		req.Internal.Doubts++
+	req.Absence.Traps = tx.trapUnlessAbsent(req.Watched, req.Absence)
+	if req.Absence.Traps != 0 {
+		req.Doubts++
 		req.Postponed = true
 		return nil
 	}
@@ -80,10 +80,10 @@ func (r *requestRun) hasMore() bool {
 func (r *requestRun) runUnit() {
 	req := r.req
 	c, end := &req.Calls[len(req.Replies)], len(req.Replies)+1
-	mark, writes := c.Internal.Unit, !c.Read
+	mark, writes := c.Unit, !c.Read
 	isTransaction := mark.BeginsTransaction() && !req.Atomic
 	if isTransaction {
-		for ; end < len(req.Calls) && req.Calls[end].Internal.Unit == unit.Continues; end++ {
+		for ; end < len(req.Calls) && req.Calls[end].Unit == unit.Continues; end++ {
 			writes = writes || !req.Calls[end].Read
 		}
 		r.tx.cost.resetReads() // its reads must not fail because of its neighbours', while its writes are executed
@@ -91,8 +91,8 @@ func (r *requestRun) runUnit() {
 	switch {
 	case writes && r.entryIsFull(), r.tx.result.redirected:
 		req.postponeRest(r.tx.ks.Users)
-		if req.Internal.Allowance > 0 { // the rest gets only what is left, but 0 would mean no limit
-			req.Internal.Allowance = max(req.Internal.Allowance-r.tx.result.written, 1)
+		if req.Allowance > 0 { // the rest gets only what is left, but 0 would mean no limit
+			req.Allowance = max(req.Allowance-r.tx.result.written, 1)
 		}
 	case writes && isTransaction:
 		slot, hasSlot := mark.Slot()
@@ -189,14 +189,14 @@ func (a *applier) runPayload(data []byte) error {
 		return r.err
 	}
 	for c := r.peek(); c != nil && !a.entryIsFull(); c = r.peek() {
-		switch mark := c.Internal.Unit; {
+		switch mark := c.Unit; {
 		case mark == unit.Single:
 			r.runCall()
 		case mark == unit.Continues: // its transaction was rolled back
 			r.next++
 		default:
 			slot, hasSlot := mark.Slot()
-			c.Internal.Unit = unit.Continues
+			c.Unit = unit.Continues
 			r.runTransaction(slot, hasSlot, unit.Continues)
 		}
 		if tx.mustWait() || tx.result.redirected {
@@ -229,7 +229,7 @@ func (r *payloadRun) peek() *Call {
 // runTransaction runs the next calls that have the given mark as one unit.
 func (r *payloadRun) runTransaction(slot uint16, hasSlot bool, mark unit.Mark) {
 	r.executor().transact(slot, hasSlot, new(resp.Reply), func() {
-		for c := r.peek(); c != nil && c.Internal.Unit == mark && !r.tx.mustWait(); c = r.peek() {
+		for c := r.peek(); c != nil && c.Unit == mark && !r.tx.mustWait(); c = r.peek() {
 			r.runCall()
 		}
 	})

@@ -19,7 +19,7 @@ func markedCalls(lines ...string) (list []Call) {
 	for _, line := range lines {
 		own := calls(0, strings.Split(strings.TrimSuffix(line, ","), ",")...)
 		for i := 0; i < len(own) && strings.Contains(line, ","); i++ {
-			own[i].Internal.Unit = unit.At(i)
+			own[i].Unit = unit.At(i)
 		}
 		list = append(list, own...)
 	}
@@ -70,8 +70,8 @@ func TestOnlyWritingTransactionsWaitForTheirSlot(t *testing.T) {
 	m, other := open(), open()
 	applyOnBoth(t, m, other, &Request{Calls: calls(0, "FENCE")})
 	req := &Request{Calls: markedCalls("INCR a", "GET x,", "INCR b", "GET x,INCR c", "INCR d")}
-	req.Calls[1].Internal.Unit = unit.BeginsIn(moving)
-	req.Calls[3].Internal.Unit = unit.BeginsIn(moving)
+	req.Calls[1].Unit = unit.BeginsIn(moving)
+	req.Calls[3].Unit = unit.BeginsIn(moving)
 	applyOnBoth(t, m, other, req)
 	if got := show(req.Replies...); got != ":1 $-1 :1 " || !req.Postponed || !req.Moving {
 		t.Errorf("got %q, postponed %v, moving %v", got, req.Postponed, req.Moving)
@@ -112,7 +112,7 @@ func TestUnitsEqualSeparateRequests(t *testing.T) {
 		var got string
 		for rest := markedCalls(lines...); len(rest) > 0; {
 			req := &Request{Calls: slices.Clone(rest)}
-			req.Internal.Allowance = r.Int64N(3) * 300
+			req.Allowance = r.Int64N(3) * 300
 			applyOnBoth(t, m, other, req)
 			got += show(req.Replies...)
 			rest = rest[len(req.Replies):]

@@ -31,7 +31,7 @@ func TestWarmCache(t *testing.T) {
 	o.CacheBytes, o.RowInfoBytes = 1<<20, 1<<20
 	m := coldMachine(t, o, n)
 	apply(t, m, 2, call(0, "DEL key1"), call(0, "INCR key2"), call(0, "SET new 1 0"))
-	m.WarmCache()
+	m.WarmCache(unpaced)
 	if m.store.Cache().Complete() {
 		t.Fatal("the headers of rows are not up to date yet")
 	}
@@ -72,7 +72,7 @@ func TestWarmCacheWithoutRoom(t *testing.T) {
 	o.CacheBytes = 2 * smallCacheBytes // blocks get half
 	m := coldMachine(t, o, 5000)
 	wantRead(t, m, 0, 0, "GET key4999", "$1 1 ")
-	m.WarmCache()
+	m.WarmCache(unpaced)
 	apply(t, m, 2, call(0, "INCR key0"))
 	if st := m.Stats(); m.store.Cache().Complete() || st.CacheBytes > st.CacheCapacity || st.CacheKeys < 64 {
 		t.Fatalf("complete: %v, %+v", m.store.Cache().Complete(), st)
@@ -92,7 +92,7 @@ func TestWarmCacheWhileApplying(t *testing.T) {
 	o.CacheBytes, o.BufferBytes = 64<<20, 100<<10
 	m := coldMachine(t, o, n)
 	var others sync.WaitGroup
-	others.Go(m.WarmCache)
+	others.Go(func() { m.WarmCache(unpaced) })
 	for round := range rounds {
 		var list []Call
 		for i := range n {
@@ -131,7 +131,7 @@ func TestWarmCacheAfterFlush(t *testing.T) {
 		lines = append(lines, fmt.Sprintf("GET key%d", i))
 	}
 	var warming sync.WaitGroup
-	warming.Go(m.WarmCache)
+	warming.Go(func() { m.WarmCache(unpaced) })
 	if _, err := m.Read(&Request{Calls: calls(0, lines...)}, 0); err != nil {
 		t.Error(err)
 	}
@@ -140,3 +140,5 @@ func TestWarmCacheAfterFlush(t *testing.T) {
 		t.Errorf("%d flushed rows are in the cache", cached)
 	}
 }
+
+func unpaced(int64) {}

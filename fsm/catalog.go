@@ -58,14 +58,14 @@ func (tx *Txn) Libraries() []string { return catalog.Libraries(tx) }
 // SetLibrary stores a library and its functions, none of which may exist yet.
 func (tx *Txn) SetLibrary(name string, text []byte, functions []string) {
 	catalog.SetLibrary(tx, name, text, functions)
-	tx.Internal().Replicas().Add("FUNCTION", []byte("LOAD"), []byte("REPLACE"), text)
+	tx.Replicas().Add("FUNCTION", []byte("LOAD"), []byte("REPLACE"), text)
 }
 
 // DropLibrary deletes a library and its functions, and reports whether it existed.
 func (tx *Txn) DropLibrary(name string) bool {
 	existed := catalog.DropLibrary(tx, name)
 	if existed {
-		tx.Internal().Replicas().Add("FUNCTION", []byte("DELETE"), []byte(name))
+		tx.Replicas().Add("FUNCTION", []byte("DELETE"), []byte(name))
 	}
 	return existed
 }
@@ -73,7 +73,7 @@ func (tx *Txn) DropLibrary(name string) bool {
 // ClearLibraries deletes all libraries.
 func (tx *Txn) ClearLibraries() {
 	tx.FlushDB(keyspace.LibrariesDB)
-	tx.Internal().Replicas().Add("FUNCTION", []byte("FLUSH"))
+	tx.Replicas().Add("FUNCTION", []byte("FLUSH"))
 }
 
 // Programs returns the numbers of scripts and libraries.
@@ -133,10 +133,10 @@ func (tx *Txn) SaveSession(name []byte, s *Session) {
 
 // CopyOfSession returns this shard's copy of the home shard's session with generation born. own is the local session of
 // the same name, or nil.
-func (Internal) CopyOfSession(own *Session, born uint64) *Session { return catalog.CopyOf(own, born) }
+func (tx *Txn) CopyOfSession(own *Session, born uint64) *Session { return catalog.CopyOf(own, born) }
 
 // EachSession calls fn with the name of each session, which is valid until fn returns.
-func (in Internal) EachSession(fn func(name []byte)) { slotTarget{typeStore(in)}.EachSession(fn) }
+func (tx *Txn) EachSession(fn func(name []byte)) { slotTarget{typeStore{tx}}.EachSession(fn) }
 
 func (tx *Txn) putSession(name []byte, row Row) {
 	defer tx.Use(tx.Use(SessionDB))

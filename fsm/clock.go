@@ -61,8 +61,7 @@ const adoptedLeadMax = 2_000_000
 // Timestamp returns the time of day in microseconds. The result exceeds the timestamps of all calls that have already
 // finished. elapsed is the caller's estimate of its running time in microseconds, and must be the same on all nodes.
 // Timestamp requires cluster version 4.
-func (in Internal) Timestamp(elapsed int64) int64 {
-	tx := in.tx
+func (tx *Txn) Timestamp(elapsed int64) int64 {
 	var micros int64
 	switch {
 	case tx.mode.writes():
@@ -87,8 +86,7 @@ func (tx *Txn) timestampFloor(elapsed int64) int64 {
 
 // AdoptTimestamp ensures that all later timestamps exceed micros, a timestamp from another shard. It ignores a
 // timestamp that is too far ahead.
-func (in Internal) AdoptTimestamp(micros int64) {
-	tx := in.tx
+func (tx *Txn) AdoptTimestamp(micros int64) {
 	micros += tx.ks.Ahead * 1000
 	if tx.Version() >= gate.RisingTime && micros <= tx.clock.now*1000+adoptedLeadMax && tx.mayChange() {
 		tx.ks.Timestamp = max(tx.ks.Timestamp, micros)

@@ -185,10 +185,10 @@ func TestNoLockIsHeldAcrossDiskReads(t *testing.T) {
 			slow.Slow = true
 			c.m.FirstCostly(&Request{}, []Call{slow}, true)
 		},
-		"load":         func(c *slowMachine) { c.m.Internal().Load(&Request{}, calls(0, coldLines("EXPIRE key%d 1", 50)...)) },
-		"load expired": func(c *slowMachine) { c.m.Internal().LoadExpired(2000, 50, int64(time.Hour)) },
+		"load":         func(c *slowMachine) { c.m.Load(&Request{}, calls(0, coldLines("EXPIRE key%d 1", 50)...)) },
+		"load expired": func(c *slowMachine) { c.m.LoadExpired(2000, 50, int64(time.Hour)) },
 		"expiry check": func(c *slowMachine) { c.m.ExpireDue(100) },
-		"warm":         func(c *slowMachine) { c.m.WarmCache() },
+		"warm":         func(c *slowMachine) { c.m.WarmCache(unpaced) },
 		"eviction": func(c *slowMachine) {
 			if _, err := c.m.EvictionCandidates(new(EvictionCursor), 1, 1<<20, 10); err != nil {
 				c.t.Fatal(err)
@@ -439,8 +439,8 @@ func TestLoadedWritesDoNotWait(t *testing.T) {
 	withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
 		lines := coldLines("EXPIRE key%d 5000", 101)
 		for _, list := range [][]Call{calls(0, lines[:100]...), calls(0, lines[100:]...)} {
-			req, in := new(Request), c.m.Internal()
-			if !in.IsCold(list) || in.Load(req, list) != len(list) || !req.Internal.Cold || in.IsCold(list) {
+			req, in := new(Request), c.m
+			if !in.IsCold(list) || in.Load(req, list) != len(list) || !req.Cold || in.IsCold(list) {
 				t.Fatalf("%d calls were not loaded", len(list))
 			}
 			if _, reads := c.measure(func() { apply(t, c.m, 1, list...) }); reads != 0 {
@@ -459,7 +459,7 @@ func TestOnlyRepeatedColdWritesPrefetch(t *testing.T) {
 			predicted := false
 			c.do(func(tx *Txn) {
 				tx.Lookup(coldKey(10 * (i + 1)))
-				tx.Internal().PrefetchIfCold([]byte(queue), func() []Prefetch {
+				tx.PrefetchIfCold([]byte(queue), func() []Prefetch {
 					predicted = true
 					return nil
 				})
@@ -475,8 +475,8 @@ func TestLoadStopsAtItsBudget(t *testing.T) {
 	withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
 		c.m.ahead.prefetcher.budget = 50 * int64(len(coldValue(0)))
 		list := calls(0, coldLines("EXPIRE key%d 5000", coldKeys)...)
-		ready := c.m.Internal().Load(new(Request), list)
-		if ready < 40 || ready > 50+store.ParallelReads || c.m.Internal().IsCold(list[:ready]) {
+		ready := c.m.Load(new(Request), list)
+		if ready < 40 || ready > 50+store.ParallelReads || c.m.IsCold(list[:ready]) {
 			t.Errorf("%d calls are ready", ready)
 		}
 	})
@@ -492,8 +492,8 @@ func TestApplierPrefetchesInRounds(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		if took > time.Duration(reads)*readTime/8 || time.Duration(c.m.Internal().LastDiskWait()) < took/2 {
-			t.Errorf("%d reads took %v, of which %v count as waits", reads, took, time.Duration(c.m.Internal().LastDiskWait()))
+		if took > time.Duration(reads)*readTime/8 || time.Duration(c.m.LastDiskWait()) < took/2 {
+			t.Errorf("%d reads took %v, of which %v count as waits", reads, took, time.Duration(c.m.LastDiskWait()))
 		}
 	})
 }
@@ -501,7 +501,7 @@ func TestApplierPrefetchesInRounds(t *testing.T) {
 func TestLoadedSweepsDoNotWait(t *testing.T) {
 	withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
 		for swept := 0; swept < coldKeys; {
-			ready, waited := c.m.Internal().LoadExpired(2000, coldKeys, int64(2*readTime))
+			ready, waited := c.m.LoadExpired(2000, coldKeys, int64(2*readTime))
 			if ready > 2*store.ParallelReads && coldKeys-swept > 2*store.ParallelReads || waited == 0 {
 				t.Fatalf("%d keys were loaded in %v", ready, waited)
 			}
@@ -596,8 +596,8 @@ func TestDraftReportsDiskWaits(t *testing.T) {
 	withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
 		c.call = func(tx *Txn) { tx.Lookup(coldKey(7)) }
 		req := &Request{Calls: calls(0, "F"), Clock: c.o.Clock}
-		if _, err := c.m.Draft(req, nil); err != nil || !req.Internal.Cold || req.Ran != 0 {
-			t.Errorf("error %v, cold %v, ran for %d ns", err, req.Internal.Cold, req.Ran)
+		if _, err := c.m.Draft(req, nil); err != nil || !req.Cold || req.Ran != 0 {
+			t.Errorf("error %v, cold %v, ran for %d ns", err, req.Cold, req.Ran)
 		}
 	})
 }

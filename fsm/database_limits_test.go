@@ -19,7 +19,7 @@ func withLimits(t *testing.T, cacheBytes int64, shared Limit, own ...keyspace.Da
 		s := Settings{Limit: shared, Packing: DefaultPacking, Version: gate.DatabaseLimits}
 		s.Limit.Samples = DefaultLimit.Samples
 		for db, limit := range own {
-			s.Internal.Limits.Set(db, limit)
+			s.Limits.Set(db, limit)
 		}
 		tx.SetSettings(s)
 		for i := range 3 * limitedKeys {
@@ -65,12 +65,12 @@ func TestDatabasesEvictByTheirLimits(t *testing.T) {
 			for _, cacheBytes := range []int64{0, 4 << 20} {
 				tm := withLimits(t, cacheBytes, test.shared, test.own...)
 				var cursor EvictionCursor
-				for i := 0; i < 100 && tm.m.Memory().Internal.Excess > 0; i++ {
-					tm.evict(&cursor, tm.m.Memory().Internal.Excess, 64)
+				for i := 0; i < 100 && tm.m.Memory().Excess > 0; i++ {
+					tm.evict(&cursor, tm.m.Memory().Excess, 64)
 				}
 				st := tm.m.Stats()
 				for db, want := range test.want {
-					if use := st.Internal.DB[db]; st.DB[db].Keys != want || use.Evicted != uint64(limitedKeys-want) {
+					if use := st.Use[db]; st.DB[db].Keys != want || use.Evicted != uint64(limitedKeys-want) {
 						t.Errorf("%s, %s, cache of %d: database %d has %d keys, want %d: %+v",
 							name, p, cacheBytes, db, st.DB[db].Keys, want, use)
 					}
@@ -98,7 +98,7 @@ func TestHiddenRowsCauseNoEviction(t *testing.T) {
 		tx.SetOwnership(&Ownership{})
 		tx.SetHidden(Size{Rows: limitedKeys, Expires: limitedKeys, Bytes: limitedKeys * limitedKeyBytes})
 	})
-	if excess := tm.m.Memory().Internal.Excess; excess != 0 {
+	if excess := tm.m.Memory().Excess; excess != 0 {
 		t.Errorf("%d bytes are to be evicted", excess)
 	}
 }
@@ -118,7 +118,7 @@ func TestRoomForArrivingKeys(t *testing.T) {
 		{own: ownLimit(200, VolatileLRU), keys: 201},
 	} {
 		withLimits(t, 1<<20, Limit{MaxMemory: 700 * limitedKeyBytes}, test.own).do(func(tx *Txn) {
-			if got := tx.Internal().HasRoomFor(test.keys*limitedKeyBytes, test.expiring); got != test.want {
+			if got := tx.HasRoomFor(test.keys*limitedKeyBytes, test.expiring); got != test.want {
 				t.Errorf("%+v: got %v", test, got)
 			}
 		})

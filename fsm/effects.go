@@ -53,12 +53,9 @@ type Effects struct {
 	Users      *Users      // all users, if one has changed
 	UsersBy    uint64      // the client of this node that changed them last; 0: another node's client
 
-	// Internal is not part of the API.
-	Internal struct {
-		slots.Departure                     // which keys go with Left
-		Replicated      replication.Segment // zero if replicate-for was never set
-		LastMessage     uint64              // the last entry that may have messages, even unwanted ones, or 0
-	}
+	slots.Departure                     // which keys go with Left
+	Replicated      replication.Segment // zero if replicate-for was never set
+	LastMessage     uint64              // the last entry that may have messages, even unwanted ones, or 0
 }
 
 // WaitEvent reports that a blocking command on some node was served or has started to wait. It is not part of the
@@ -88,7 +85,6 @@ type Changed struct {
 	Key    []byte
 	Kind   Kind   // its present type; 0: the key was deleted
 	Client uint64 // the client of this node that changed it; 0: another node's client, or several clients
-	Brief  bool   // it was written and then deleted
 }
 
 // Message is a message for the subscribers of a channel.
@@ -170,7 +166,7 @@ func (tx *Txn) Notify(class EventClass, event string, key []byte) {
 			tx.chargeMessages(e.size())
 		}
 		tx.events.notify(e)
-		tx.events.effects.Internal.LastMessage = tx.entry.index
+		tx.events.effects.LastMessage = tx.entry.index
 	}
 }
 
@@ -353,9 +349,7 @@ func (l *eventLog) complete(changes *changeset.Set, ks *keyspace.State, users *a
 			if kind == LongString {
 				kind = String
 			}
-			l.effects.Changed = append(l.effects.Changed, Changed{
-				db, c.Key, kind, c.Client, kind == 0 && c.Written,
-			})
+			l.effects.Changed = append(l.effects.Changed, Changed{db, c.Key, kind, c.Client})
 		}
 	}
 }
@@ -365,7 +359,7 @@ func (l *eventLog) deliver() {
 	e := &l.effects
 	if l.observer != nil &&
 		(len(e.Changed) > 0 || len(e.Messages) > 0 || len(e.Waits) > 0 || e.Users != nil || e.Left != nil ||
-			e.Replaced != [Databases]bool{} || e.Internal.Replicated.Index != 0 || e.Internal.LastMessage != 0) {
+			e.Replaced != [Databases]bool{} || e.Replicated.Index != 0 || e.LastMessage != 0) {
 		l.observer.Applied(e)
 	}
 	if l.bytes >= publishBytes {
@@ -402,10 +396,10 @@ func (tx *Txn) publish(m Message) {
 	tx.chargeMessages(size)
 	m.Text = text
 	tx.events.publish(m, size)
-	tx.events.effects.Internal.LastMessage = tx.entry.index
-	isCache := tx.ks.Placement() != nil && !tx.Ownership().Internal.IsHome
+	tx.events.effects.LastMessage = tx.entry.index
+	isCache := tx.ks.Placement() != nil && !tx.Ownership().IsHome
 	if isCache && !m.Shard && tx.Version() >= gate.HomeChannels && tx.mayChange() {
-		tx.ks.Settings.Internal.LastMessage = tx.entry.index
+		tx.ks.Settings.LastMessage = tx.entry.index
 	}
 }
 
@@ -450,8 +444,7 @@ func (tx *Txn) chargeMessages(size int64) {
 }
 
 // Census returns Request.Census in a call that all nodes execute, and otherwise nil.
-func (in Internal) Census() []byte {
-	tx := in.tx
+func (tx *Txn) Census() []byte {
 	if !tx.mode.writes() {
 		return nil
 	}
@@ -460,8 +453,7 @@ func (in Internal) Census() []byte {
 
 // Recount aborts a call that needs subscriber counts missing from Request.Census. The request is postponed: see
 // Request.Uncounted.
-func (in Internal) Recount(missed []string) {
-	tx := in.tx
+func (tx *Txn) Recount(missed []string) {
 	tx.result.uncounted = missed
 	tx.CutOff(errUncounted)
 }

@@ -26,7 +26,7 @@ func causeEffects(tx *Txn, db int) {
 	tx.SetUser(string(name), name, true)
 	if db == 2 { // the last calls of the entry, since a shard refuses keys in this database
 		o := &Ownership{}
-		o.Internal.Placement = &slots.Placement{}
+		o.Placement = &slots.Placement{}
 		tx.SetOwnership(o)
 	}
 }

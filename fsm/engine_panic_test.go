@@ -47,7 +47,7 @@ func TestEnginePanicStopsTheNode(t *testing.T) {
 			e := remoteEntry(2, 1)
 			e.Batches = []Batch{{Payload: AppendRequest(nil, req), Local: req}}
 			if together {
-				e.Batches[0].Payload = AppendTransaction(nil, req)
+				e.Batches[0].Payload = transactionPayload(req)
 			}
 			if err := m.Apply([]Entry{e}); !errors.As(err, new(*engine.PanicError)) {
 				t.Errorf("%s, together %v: Apply returns %v", name, together, err)

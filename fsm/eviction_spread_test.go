@@ -20,7 +20,7 @@ var (
 func (tm *txnMachine) becomeHome(rule *slots.Placement, served, fenced slots.Set) {
 	tm.do(func(tx *Txn) {
 		home := keyspace.Rule{Placement: rule, IsHome: true}
-		tx.SetOwnership(&Ownership{Served: served, Fenced: fenced, Internal: home})
+		tx.SetOwnership(&Ownership{Served: served, Fenced: fenced, Rule: home})
 	})
 }
 
@@ -149,13 +149,13 @@ func TestReadsOfAnotherNodeCount(t *testing.T) {
 			if place == "disk" {
 				leader.reopen()
 			}
-			follower.m.Internal().TakeReads(true)
+			follower.m.TakeReads(true)
 			follower.do(func(tx *Txn) { tx.Lookup([]byte("k003")) }) // all nodes see that
 			follower.read(func(tx *Txn) {
 				tx.Peek([]byte("k006"))
 				tx.Lookup([]byte("missing"))
 			})
-			if samples := follower.m.Internal().TakeReads(true); samples != nil {
+			if samples := follower.m.TakeReads(true); samples != nil {
 				t.Errorf("samples without a read: %x", samples)
 			}
 			for range 256 {
@@ -163,7 +163,7 @@ func TestReadsOfAnotherNodeCount(t *testing.T) {
 			}
 			leader.m.SetClock(1)
 			leader.m.SetClock(1000)
-			leader.m.Internal().CountReads(append(follower.m.Internal().TakeReads(true), "truncated"...))
+			leader.m.CountReads(append(follower.m.TakeReads(true), "truncated"...))
 			var cursor EvictionCursor
 			var gone []string
 			for range limitedKeys {
@@ -180,11 +180,11 @@ func TestSamplesOfReadsAreBounded(t *testing.T) {
 	const keys = 20_000
 	tm := withLimits(t, 16<<20, Limit{Policy: AllKeysLRU})
 	tm.setNumbered(0, "key", keys, 0)
-	tm.m.Internal().TakeReads(true)
+	tm.m.TakeReads(true)
 	for i := range keys {
 		tm.read(func(tx *Txn) { tx.Lookup(fmt.Append(nil, "key", i)) })
 	}
-	if size := len(tm.m.Internal().TakeReads(false)); size != 120<<10 {
+	if size := len(tm.m.TakeReads(false)); size != 120<<10 {
 		t.Errorf("the samples have %d bytes", size)
 	}
 }

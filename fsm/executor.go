@@ -27,8 +27,8 @@ func (x executor) begin(c *Call, m mode) error {
 	tx.watch.args = c.Args
 	x.enter(m)
 	tx.db = c.DB
-	tx.request.marked = c.Internal.Unit.InTransaction()
-	tx.request.pop = c.Internal.Pop
+	tx.request.marked = c.Unit.InTransaction()
+	tx.request.pop = c.Pop
 	tx.random = randomSource{}
 	tx.announce(0)
 	tx.rows.TakeCold() // that of an earlier call
@@ -173,7 +173,7 @@ func (x executor) runReads(req *Request) error {
 	tx := x.tx
 	req.Stale = len(req.Watched) > 0 && x.compareInRead(req.Watched)
 	if len(req.Watched) > 0 && !req.Stale {
-		req.Stale, _ = absentkeys.Check(req.Internal.Absent)
+		req.Stale, _ = absentkeys.Check(req.Absent)
 	}
 	tx.ahead.calls = req.Calls
 	for i, preloaded := 0, 0; i < len(req.Calls) && !req.Stale && !tx.Aborted(); i++ {
@@ -191,7 +191,7 @@ func (x executor) runReads(req *Request) error {
 		x.writes = !c.Read && !c.Script
 		req.Replies = append(req.Replies, x.readThrottled(c))
 	}
-	marked := func(c Call) bool { return c.Internal.Unit.InTransaction() }
+	marked := func(c Call) bool { return c.Unit.InTransaction() }
 	if req.Tentative != TryNothing && tx.request.quota.lacked != 0 &&
 		(req.Atomic || slices.ContainsFunc(req.Calls, marked)) {
 		tx.NeedLog() // the writes of a transaction cannot be left unanswered

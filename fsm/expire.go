@@ -158,12 +158,9 @@ const sweepNamesMax, sweepBytesMax = 1 << 20, 4 << 20
 
 // Sweep deletes up to limit expired keys and fields of hashes in all databases, oldest first, and returns how many.
 // Keys with the same time are deleted in the order of databases and storage, so that all nodes delete the same ones. It
-// deletes fewer if they have many bytes. The garbage of trims counts like keys.
-func (tx *Txn) Sweep(limit int) (swept int) { return tx.Internal().Sweep(limit, true) }
-
-// Sweep is Txn.Sweep. Unless build is set, search indexes do not grow.
-func (in Internal) Sweep(limit int, build bool) (swept int) {
-	tx := in.tx
+// deletes fewer if they have many bytes. The garbage of trims counts like keys. Unless build is set, search indexes do
+// not grow.
+func (tx *Txn) Sweep(limit int, build bool) (swept int) {
 	s := sweep{
 		tx:    tx,
 		limit: limit,
@@ -315,7 +312,7 @@ func (s *sweep) sweepFields(d *expiringKey, limit int) int {
 		return 1
 	}
 	swept, deleted := 0, false
-	tx.Internal().InStyle(replication.ByElements, func() {
+	tx.InStyle(replication.ByElements, func() {
 		swept, deleted = registry.Of(row.Kind).SweepFields(StoreOf(tx), key, row, limit, s.sweptEnough)
 	})
 	if deleted {

@@ -203,7 +203,7 @@ func TestSweepsAlwaysGetOn(t *testing.T) {
 				swept := 0
 				tm.doAt(due, func(tx *Txn) {
 					tx.unit.bytesMax = size / 2 // as if the keys were written under a larger bound
-					swept = tx.Sweep(512)
+					swept = tx.Sweep(512, true)
 					if held := tx.changes.Charged(); held > sweepBytesMax*3/2 {
 						t.Errorf("a sweep has changed %d bytes", held)
 					}

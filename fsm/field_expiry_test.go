@@ -33,7 +33,7 @@ func TestFieldExpiry(t *testing.T) {
 		for _, tm := range machines {
 			tm.check()
 			tm.doAt(1<<40, func(tx *Txn) {
-				for tx.Sweep(7) > 0 {
+				for tx.Sweep(7, true) > 0 {
 				}
 			})
 			if n := tm.pages(); n != 0 || tm.m.store.State().Keyspace.Keys() != 0 || tm.m.ExpireDue(math.MaxInt64) {
@@ -56,7 +56,7 @@ func changeExpiringHash(tx *Txn, op int, key, to string, lives []int64) {
 	case op == 2 && key != to && row != nil:
 		tx.CopyTo(tx.DB(), []byte(to), *row)
 	case op <= 4:
-		tx.Sweep(len(lives))
+		tx.Sweep(len(lives), true)
 	default:
 		h := tx.Hash([]byte(key), row)
 		for i, life := range lives {
@@ -80,7 +80,7 @@ func TestSweepOfLockedHash(t *testing.T) {
 		tx.Hold(ownerName("x"), []Watched{{Key: []byte("a")}})
 	})
 	tm.doAt(1010, func(tx *Txn) {
-		if n := tx.Sweep(10); n != 1 {
+		if n := tx.Sweep(10, true); n != 1 {
 			t.Errorf("%d fields were deleted", n)
 		}
 	})
@@ -104,7 +104,7 @@ func TestHashTimesWithKey(t *testing.T) {
 		})
 	}
 	tm.doAt(200, func(tx *Txn) {
-		for tx.Sweep(10) > 0 {
+		for tx.Sweep(10, true) > 0 {
 		}
 	})
 	tm.check()

@@ -64,9 +64,9 @@ func testExec(tx *Txn, args [][]byte) resp.Reply {
 		tx.SwapDB(int(number(1)), int(number(2)))
 		return resp.OK
 	case "SWEEP":
-		return resp.NewInt(int64(tx.Sweep(int(number(1)))))
+		return resp.NewInt(int64(tx.Sweep(int(number(1)), true)))
 	case "COUNT":
-		return resp.ArrayOf(resp.NewInt(tx.Count(tx.DB())), resp.NewInt(tx.Expires(tx.DB())))
+		return resp.ArrayOf(resp.NewInt(tx.Count(tx.DB())), resp.NewInt(countExpires(tx)))
 	case "NOW":
 		return resp.NewInt(tx.Now())
 	case "RANDOMKEY":
@@ -318,4 +318,17 @@ func skipIfShort(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow, and not about concurrency")
 	}
+}
+
+// countExpires returns how many of the keys that Count counts have an expiry time.
+func countExpires(tx *Txn) int64 {
+	dropped := tx.droppedForCounts()
+	until := tx.ExpiredUntil()
+	if dropped.Len() > 0 {
+		until = layout.MaxExpiry
+	}
+	_, expires := tx.ks.Visible(tx.DB())
+	return expires - tx.countExpiring(until, func(key []byte, at int64) bool {
+		return tx.visibilityOfKey(key, at, dropped) != visible
+	})
 }

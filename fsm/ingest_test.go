@@ -25,7 +25,7 @@ func TestTablesHaveWhatABatchWrites(t *testing.T) {
 			tm := &txnMachine{t: t, o: testOptions(t, vfs.NewMem())}
 			tm.o.BufferBytes = 1 << 30
 			tm.o.Version = gate.RowsInParts
-			tm.o.Internal.Ingest = batchBytes
+			tm.o.Sizes.Ingest = batchBytes
 			tm.o.Exec = func(tx *Txn, _ [][]byte) resp.Reply {
 				tm.call(tx)
 				return resp.OK

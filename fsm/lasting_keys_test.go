@@ -28,15 +28,15 @@ func TestMovesSpareLastingHomeKeys(t *testing.T) {
 			s := Settings{Limit: DefaultLimit, Packing: DefaultPacking, Version: gate.RoomForMoves}
 			s.Limit.MaxMemory = test.shared
 			s.Limit.Policy = test.policy
-			s.Internal.Limits.Set(test.rule.DB, keyspace.DatabaseLimit{MaxMemory: test.own})
+			s.Limits.Set(test.rule.DB, keyspace.DatabaseLimit{MaxMemory: test.own})
 			tx.SetSettings(s)
 			tx.Put([]byte("queue"), Row{Kind: String, Value: []byte("v"), ExpireAt: test.expireAt})
-			tx.SetOwnership(&Ownership{Internal: keyspace.Rule{Placement: test.rule, IsHome: true}})
-			if got := tx.Internal().HasRoomFor(2000, true); got != test.want {
+			tx.SetOwnership(&Ownership{Rule: keyspace.Rule{Placement: test.rule, IsHome: true}})
+			if got := tx.HasRoomFor(2000, true); got != test.want {
 				t.Errorf("%s: got %v", name, got)
 			}
 			tx.SetVersion(gate.SpreadEvictedFirst)
-			if !tx.Internal().HasRoomFor(2000, true) {
+			if !tx.HasRoomFor(2000, true) {
 				t.Errorf("%s: no room for keys that would be evicted first", name)
 			}
 		})

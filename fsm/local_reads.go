@@ -33,12 +33,12 @@ func (l *localReads) end(now int64) {
 
 // LocalReadTime returns the total time that Apply has spent on the reads of local requests, including a read that is
 // running. Any goroutine may call it.
-func (in *machineInternal) LocalReadTime() (nanos int64) {
-	l := &in.applier.reads
+func (m *Machine) LocalReadTime() (nanos int64) {
+	l := &m.applier.reads
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.running {
-		return l.total + min(in.env.now()-l.begun, localReadMax)
+		return l.total + min(m.env.now()-l.begun, localReadMax)
 	}
 	return l.total
 }

@@ -9,7 +9,7 @@ import (
 func TestLocalReadTime(t *testing.T) {
 	withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
 		var seen []time.Duration
-		look := func() { seen = append(seen, time.Duration(c.m.Internal().LocalReadTime())) }
+		look := func() { seen = append(seen, time.Duration(c.m.LocalReadTime())) }
 		c.call = func(*Txn) {
 			time.Sleep(time.Second)
 			look()

@@ -45,7 +45,7 @@ func TestHold(t *testing.T) {
 		e := Entry{Position: Position{Index: index, Term: 1}, Time: now, Seed: index}
 		payload := AppendRequest(nil, req)
 		if atomic {
-			payload = AppendTransaction(nil, req)
+			payload = transactionPayload(req)
 		}
 		e.Batches = []Batch{{Payload: payload}}
 		if err := other.Apply([]Entry{e}); err != nil {

@@ -74,7 +74,7 @@ func (tx *Txn) Peek(key []byte) *Row { return tx.lookupAs(key, headerOnly|neverT
 func (tx *Txn) Touch(key []byte) *Row { return tx.lookupAs(key, headerOnly|alwaysTouch) }
 
 // Release recycles a row, so that a read of many keys only needs memory for one. The row's value stays valid.
-func (in Internal) Release(row *Row) { in.tx.rows.Release(row) }
+func (tx *Txn) Release(row *Row) { tx.rows.Release(row) }
 
 // lookupOptions are flags that modify LookupLazy.
 type lookupOptions uint8
@@ -221,7 +221,7 @@ func (tx *Txn) Watch(key []byte) Watched {
 // even delete an expired key. A key that the shard does not serve counts as changed.
 func (tx *Txn) hasChanged(w Watched) bool {
 	if o := tx.Ownership(); o != nil &&
-		(o.Suspended || w.DB != 0 && o.Internal.Placement == nil || o.Hides(o.Internal.Place(w.DB, w.Key))) {
+		(o.Suspended || w.DB != 0 && o.Placement == nil || o.Hides(o.Place(w.DB, w.Key))) {
 		return true
 	}
 	tx.db = w.DB

@@ -11,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/catalog"
 	"redoubt/fsm/internal/expiry"
 	"redoubt/fsm/internal/indexing"
@@ -44,7 +43,7 @@ type Options struct {
 	Prefetcher      Prefetcher   // nil: nothing is read ahead
 	Clock           func() int64 // monotonic, in nanoseconds; tells disk reads from cached ones
 	Observer        Observer     // may be nil
-	// ReadTimestamp returns log time for a read, in microseconds: see Internal.Timestamp. The time is odd, later than
+	// ReadTimestamp returns log time for a read, in microseconds: see Timestamp. The time is odd, later than
 	// after, and was never returned before. early means that it is still in the future. If ReadTimestamp is nil, reads
 	// may get equal times.
 	ReadTimestamp func(after int64) (micros int64, early bool)
@@ -69,8 +68,8 @@ type Options struct {
 	// Halvings is how often the limits of units and entries are halved, so that tests reach them with little data. The
 	// results of commands depend on it.
 	Halvings uint8
-	// Internal is for Redoubt's own tests, and not part of the API.
-	Internal sizes.Overrides
+	// Sizes is zero except in tests.
+	Sizes sizes.Overrides
 }
 
 // Machine is the state of one replica. Apply and Close are called by one goroutine, all other methods by any
@@ -85,9 +84,9 @@ type Machine struct {
 	memory  memoryGauge
 	lock    lockSignal
 
-	ownership ownershipGauge
-	ahead     *batchPrefetch
-	internal  machineInternal
+	ownership  ownershipGauge
+	ahead      *batchPrefetch
+	prefetcher *prefetcher
 }
 
 // environment is what the transactions of one machine share.
@@ -137,11 +136,11 @@ func Open(o Options) (*Machine, error) {
 	s, err := store.Open(store.Options{
 		FS:              o.FS,
 		Dir:             o.Dir,
-		CacheBytes:      cmp.Or(o.Internal.RowCache, o.CacheBytes),
-		RowInfoBytes:    cmp.Or(o.Internal.RowInfos, o.RowInfoBytes),
-		BlockCacheBytes: cmp.Or(o.Internal.BlockCache, o.BlockCacheBytes),
-		BufferBytes:     cmp.Or(o.Internal.WriteBuffer, o.BufferBytes),
-		MemTableBytes:   cmp.Or(o.Internal.StateMemTable, o.MemTableBytes),
+		CacheBytes:      cmp.Or(o.Sizes.RowCache, o.CacheBytes),
+		RowInfoBytes:    cmp.Or(o.Sizes.RowInfos, o.RowInfoBytes),
+		BlockCacheBytes: cmp.Or(o.Sizes.BlockCache, o.BlockCacheBytes),
+		BufferBytes:     cmp.Or(o.Sizes.WriteBuffer, o.BufferBytes),
+		MemTableBytes:   cmp.Or(o.Sizes.StateMemTable, o.MemTableBytes),
 		OpenTables:      o.OpenTables,
 		NoCompactions:   o.NoCompactions,
 		MustExist:       o.MustExist,
@@ -153,13 +152,13 @@ func Open(o Options) (*Machine, error) {
 		Failed:          o.Failed,
 		Events:          o.Events,
 		Logger:          o.Logger,
-		Sizes:           o.Internal,
+		Sizes:           o.Sizes,
 	})
 	if err != nil {
 		return nil, err
 	}
-	env := &environment{exec: o.Exec, panicked: o.Panicked, sizes: o.Internal, largeReads: newLargeReadSeats()}
-	env.halvings = cmp.Or(o.Internal.Halvings, o.Halvings)
+	env := &environment{exec: o.Exec, panicked: o.Panicked, sizes: o.Sizes, largeReads: newLargeReadSeats()}
+	env.halvings = cmp.Or(o.Halvings, o.Halvings)
 	env.timestamp = o.ReadTimestamp
 	env.memoryShort = o.MemoryShort
 	env.exhausted = o.MemoryExhausted
@@ -182,7 +181,7 @@ func Open(o Options) (*Machine, error) {
 		return nil, errors.Join(fmt.Errorf("open state in %s: %w", o.Dir, err), s.Close(func() {}))
 	}
 	m.applier = newApplier(env, s, &o, p, m.ahead.resume)
-	m.internal = machineInternal{Cache: s.Cache(), Store: s, env: env, applier: m.applier, prefetcher: p}
+	m.prefetcher = p
 	state := s.State()
 	m.hashes.record(state.Applied.Index, state.Keyspace.Hash(state.Time))
 	m.memory.update(&state.Keyspace, &env.counters)
@@ -271,12 +270,29 @@ func (m *Machine) Check(pause func() error) (Position, error) { return m.store.C
 func (m *Machine) Digest() (uint64, error) { return m.store.Digest() }
 
 // WarmCache fills the cache of a machine that was just opened. It returns when the cache has all rows or is full, or
-// when the machine is closed.
-func (m *Machine) WarmCache() { m.store.WarmCache(func(int64) {}) }
+// when the machine is closed. pace is told the bytes of each step.
+func (m *Machine) WarmCache(pace func(bytes int64)) { m.store.WarmCache(pace) }
 
 // WarmInfos loads the sizes and hashes of all rows if the rows themselves do not fit into the cache. It returns
 // immediately if there is nothing to do, so it can be called periodically. Only one goroutine may call it.
-func (m *Machine) WarmInfos() { m.store.WarmInfos(func(int64) {}) }
+func (m *Machine) WarmInfos(pace func(bytes int64)) { m.store.WarmInfos(pace) }
+
+// TakeReads returns the sampled reads since its last call, and turns sampling on or off.
+func (m *Machine) TakeReads(sampling bool) (samples []byte) {
+	return m.store.Cache().TakeReads(sampling)
+}
+
+// CountReads records another node's sampled reads as accesses.
+func (m *Machine) CountReads(samples []byte) { m.store.Cache().CountReads(samples) }
+
+// Tick implements store.Store.Tick.
+func (m *Machine) Tick(freeBytes int64) { m.store.Tick(freeBytes) }
+
+// Work returns the disk space that flushes and compactions use or will need.
+func (m *Machine) Work() engine.Work { return m.store.Work() }
+
+// TakeGrowth implements store.Store.TakeGrowth.
+func (m *Machine) TakeGrowth() int64 { return m.store.TakeGrowth() }
 
 // Inspect returns the position and Meta of the state in a directory that no machine has open.
 func Inspect(fs vfs.FS, dir string) (pos Position, meta []byte, err error) {
@@ -290,57 +306,25 @@ func Verify(fs vfs.FS, dir string) error { return store.Verify(fs, dir) }
 // VerifyTable checks the blocks of a file of the state if it is a table.
 func VerifyTable(fs vfs.FS, path string) error { return store.VerifyTable(fs, path) }
 
-// Internal returns the methods that are not part of the API.
-func (m *Machine) Internal() interface {
-	TakeReads(sampling bool) (samples []byte)
-	CountReads(samples []byte)
-	Tick(freeBytes int64)
-	Work() engine.Work
-	TakeGrowth() int64
-	IsCold(calls []Call) bool
-	Load(req *Request, calls []Call) (ready int)
-	LoadExpired(now int64, limit int, waitMax int64) (ready int, waited int64)
-	OnDiskWait(note func(nanos int64))
-	SetMeter(meter load.Meter)
-	LastDiskWait() (nanos int64)
-	LocalReadTime() (nanos int64)
-	TakeWriteWaits() (nanos int64)
-	WarmCache(pace func(bytes int64))
-	WarmInfos(pace func(bytes int64))
-	VerifyRows(fs vfs.FS, dir string) error
-	Published() (index, version uint64)
-} {
-	return &m.internal
-}
-
-// machineInternal implements Machine.Internal.
-type machineInternal struct {
-	*cache.Cache
-	*store.Store
-	env        *environment
-	applier    *applier
-	prefetcher *prefetcher
-}
-
 // OnDiskWait sets a function that is told whenever the disk has held up a request. It must be called before the
 // machine is used.
-func (in *machineInternal) OnDiskWait(note func(nanos int64)) { in.env.onDiskWait = note }
+func (m *Machine) OnDiskWait(note func(nanos int64)) { m.env.onDiskWait = note }
 
 // Published returns the last entry that readers see, and the highest key version after it.
-func (in *machineInternal) Published() (index, version uint64) {
-	state := in.RLock()
-	defer in.RUnlock()
+func (m *Machine) Published() (index, version uint64) {
+	state := m.store.RLock()
+	defer m.store.RUnlock()
 	return state.Applied.Index, state.Keyspace.Version
 }
 
 // SetMeter sets the meter for costly calls. It must be called before the machine is used.
-func (in *machineInternal) SetMeter(meter load.Meter) { in.env.setMeter(meter) }
+func (m *Machine) SetMeter(meter load.Meter) { m.env.setMeter(meter) }
 
 // LastDiskWait returns how long the disk has held up the last Apply. Only the goroutine that calls Apply may call it.
-func (in *machineInternal) LastDiskWait() (nanos int64) { return in.applier.blocked }
+func (m *Machine) LastDiskWait() (nanos int64) { return m.applier.blocked }
 
 // VerifyRows is Verify for another state, whose tables have passed VerifyTable.
-func (*machineInternal) VerifyRows(fs vfs.FS, dir string) error { return store.VerifyRows(fs, dir) }
+func (m *Machine) VerifyRows(fs vfs.FS, dir string) error { return store.VerifyRows(fs, dir) }
 
 // Settings returns the cluster settings.
 func (m *Machine) Settings() Settings { return *m.memory.settings.Load() }
@@ -359,7 +343,7 @@ func (tx *Txn) SetSettings(s Settings) {
 	if tx.failed() {
 		return
 	}
-	if s.Internal.Approximates && !tx.ks.Settings.Internal.Approximates {
+	if s.Approximates && !tx.ks.Settings.Approximates {
 		tx.scheduleIndexSteps()
 	}
 	tx.ks.Settings = s

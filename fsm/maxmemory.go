@@ -85,8 +85,7 @@ type Memory struct {
 	Evicted   int64 // bytes that were evicted since startup
 	Swept     int64 // keys and fields that sweeps have deleted since startup, and the equivalent of garbage
 
-	// Internal is not part of the API.
-	Internal memoryDetails `json:"-"`
+	memoryDetails
 }
 
 type memoryDetails struct {
@@ -137,13 +136,13 @@ func (m *Machine) Memory() Memory {
 	}
 	size := m.memory.size.Load()
 	return Memory{
-		Limit:     effective,
-		Set:       limit != (Limit{}),
-		DataBytes: size.bytes,
-		Evictable: size.evictable,
-		Evicted:   m.env.counters.evictedBytes.Load(),
-		Swept:     m.env.counters.swept.Load(),
-		Internal:  size.memoryDetails,
+		Limit:         effective,
+		Set:           limit != (Limit{}),
+		DataBytes:     size.bytes,
+		Evictable:     size.evictable,
+		Evicted:       m.env.counters.evictedBytes.Load(),
+		Swept:         m.env.counters.swept.Load(),
+		memoryDetails: size.memoryDetails,
 	}
 }
 
@@ -166,7 +165,7 @@ func sizeOf(ks *keyspace.State, c *counters) dataSize {
 	if size.evictable {
 		size.Excess = ks.SharedExcess()
 	}
-	if ks.Settings.Internal.Limits == "" {
+	if ks.Settings.Limits == "" {
 		return size
 	}
 	size.databases = new([Databases]Memory)
@@ -201,21 +200,18 @@ func (g *memoryGauge) update(ks *keyspace.State, c *counters) {
 func (tx *Txn) OverMemoryLimit() bool { return tx.ks.DataSetIsFull() || tx.ks.DatabaseIsFull(tx.db) }
 
 // DataSetIsFull is Txn.OverMemoryLimit for the limit of the data set alone.
-func (in Internal) DataSetIsFull() bool { return in.tx.ks.DataSetIsFull() }
+func (tx *Txn) DataSetIsFull() bool { return tx.ks.DataSetIsFull() }
 
 // DatabaseIsFull is Txn.OverMemoryLimit for the limit of one database alone.
-func (in Internal) DatabaseIsFull(db int) bool { return in.tx.ks.DatabaseIsFull(db) }
+func (tx *Txn) DatabaseIsFull(db int) bool { return tx.ks.DatabaseIsFull(db) }
 
 // Policy returns the eviction policy of the current database.
-func (in Internal) Policy() Policy { return in.tx.ks.PolicyOf(in.tx.db) }
+func (tx *Txn) Policy() Policy { return tx.ks.PolicyOf(tx.db) }
 
 // HasRoomFor reports whether size more bytes of spread keys fit within the database and data set limits, after eviction
-// if necessary.
-func (tx *Txn) HasRoomFor(size int64) bool { return tx.ks.HasRoomFor(size, false) }
-
-// HasRoomFor is like Txn.HasRoomFor. expiring indicates that all of the new keys have an expiry time.
-func (in Internal) HasRoomFor(size int64, expiring bool) bool {
-	return in.tx.ks.HasRoomFor(size, expiring)
+// if necessary. expiring indicates that all of the new keys have an expiry time.
+func (tx *Txn) HasRoomFor(size int64, expiring bool) bool {
+	return tx.ks.HasRoomFor(size, expiring)
 }
 
 // EvictionCandidates selects keys by the eviction policy until they total size bytes. It returns at most limit keys,

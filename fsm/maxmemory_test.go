@@ -69,7 +69,7 @@ func TestDataSize(t *testing.T) {
 							tx.Evict(key, row.Version)
 						}
 					case 5:
-						tx.Sweep(1)
+						tx.Sweep(1, true)
 					default:
 						changeData(rt, tx, key)
 					}
@@ -80,7 +80,7 @@ func TestDataSize(t *testing.T) {
 				sum := int64(0)
 				for db := range 2 {
 					tx.Use(db)
-					tx.Sweep(10)
+					tx.Sweep(10, true)
 					tx.Scan(0, func(key []byte, row *Row) bool {
 						sum += tx.DataSize(key, row)
 						return true

@@ -112,11 +112,11 @@ func (tx *Txn) Import(r slots.Range, piece []byte) error {
 }
 
 // ImportUnited is Txn.Import for a cluster whose sessions and libraries are kept on the home shard.
-func (in Internal) ImportUnited(r slots.Range, piece []byte, atHome bool) error {
+func (tx *Txn) ImportUnited(r slots.Range, piece []byte, atHome bool) error {
 	if atHome {
-		return in.tx.importPiece(r, piece, slotcopy.HomeCatalog)
+		return tx.importPiece(r, piece, slotcopy.HomeCatalog)
 	}
-	return in.tx.importPiece(r, piece, slotcopy.CopiedCatalog)
+	return tx.importPiece(r, piece, slotcopy.CopiedCatalog)
 }
 
 func (tx *Txn) importPiece(r slots.Range, piece []byte, role slotcopy.Role) error {
@@ -127,8 +127,8 @@ func (tx *Txn) importPiece(r slots.Range, piece []byte, role slotcopy.Role) erro
 
 // Room returns by how many bytes the current database can grow before it reaches a limit, and whether it has keys
 // without an expiry time.
-func (in Internal) Room() (free int64, lasting bool) {
-	ks, db := in.tx.ks, in.tx.db
+func (tx *Txn) Room() (free int64, lasting bool) {
+	ks, db := tx.ks, tx.db
 	free = math.MaxInt64
 	if limit := ks.Settings.Limit.MaxMemory; limit != 0 {
 		free = limit - ks.ChargedBytes()

@@ -161,7 +161,7 @@ func TestMigrationOfLargeValues(t *testing.T) {
 		}
 	})
 	target.doAt(50_100, func(tx *Txn) {
-		if swept := tx.Sweep(10); swept != 2 {
+		if swept := tx.Sweep(10, true); swept != 2 {
 			t.Errorf("swept %d, want the string and a field", swept)
 		}
 	})
@@ -273,7 +273,7 @@ func TestMalformedPieces(t *testing.T) {
 				refused++
 			}
 		}
-		target.do(func(tx *Txn) { tx.Sweep(100) })
+		target.do(func(tx *Txn) { tx.Sweep(100, true) })
 		target.check()
 		for target.m.Hidden().Rows > 0 {
 			target.do(func(tx *Txn) { tx.PurgeHidden(0) })

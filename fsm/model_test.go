@@ -217,7 +217,7 @@ func drawOptions(r *rapid.T, t *testing.T, fs vfs.FS) Options {
 	o.CacheBytes = rapid.SampledFrom([]int64{0, 64 * (4*cache.EntryOverhead + 32), 1 << 20}).Draw(r, "cache")
 	o.RowInfoBytes = rapid.SampledFrom([]int64{0, 8192, 1 << 20}).Draw(r, "headers")
 	o.BufferBytes = rapid.SampledFrom([]int64{1, 3 * cache.EntryOverhead, 0}).Draw(r, "buffer")
-	o.Internal.Ingest = rapid.SampledFrom([]int64{0, 1, cache.EntryOverhead}).Draw(r, "batch size")
+	o.Sizes.Ingest = rapid.SampledFrom([]int64{0, 1, cache.EntryOverhead}).Draw(r, "batch size")
 	return o
 }
 
@@ -240,8 +240,8 @@ func applyWithCrashes(r *rapid.T, t *testing.T, entries []Entry, hashes map[uint
 	crashes := rapid.IntRange(0, 3).Draw(r, "crashes")
 	for {
 		if rapid.Bool().Draw(r, "warm") {
-			m.WarmCache()
-			m.WarmInfos()
+			m.WarmCache(unpaced)
+			m.WarmInfos(unpaced)
 		}
 		done := int(m.Applied().Index)
 		if done == len(entries) && crashes == 0 {

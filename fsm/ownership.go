@@ -113,7 +113,7 @@ func (tx *Txn) CheckSlot(slot uint16, changes bool) {
 	switch o := tx.Ownership(); {
 	case o.Suspended:
 		tx.refuse(ErrSuspended)
-	case tx.db != 0 && o.Internal.Placement == nil: // the client has selected it before sharding was turned on
+	case tx.db != 0 && o.Placement == nil: // the client has selected it before sharding was turned on
 		tx.refuse(errOtherDatabase)
 	case !o.Hides(slot):
 		if changes && tx.mode.isReplicated() && o.Fenced.Has(slot) { // the commit of a draft waits instead
@@ -139,7 +139,7 @@ func (tx *Txn) awaitMigration() {
 // slot. Outside scripts, a client can only name one by declaring it as a key.
 func (tx *Txn) checkKey(key []byte, changes bool) {
 	if tx.Ownership() != nil && tx.mode.isCall() && tx.db < Databases && (tx.InScript() || !layout.IsSystemKey(key)) {
-		tx.CheckSlot(tx.Internal().Place(tx.db, key), changes)
+		tx.CheckSlot(tx.Place(tx.db, key), changes)
 	}
 }
 
@@ -172,15 +172,15 @@ func slotsLeft(before, after *Ownership) (*slots.Set, slots.Departure) {
 		return nil, slots.Departure{}
 	}
 	left := before.Served
-	if before.Internal.IsHome && !before.Internal.Placement.Covers(after.Internal.Placement) {
+	if before.IsHome && !before.Placement.Covers(after.Placement) {
 		left = slots.All.Set() // clients may wait for home keys that now belong to other shards
 	}
 	if !after.Suspended || before.Suspended {
 		left = left.Without(after.Served)
 	}
 	d := slots.Departure{
-		Placement: after.Internal.Placement,
-		Home:      before.Internal.IsHome && after.Suspended && !before.Suspended,
+		Placement: after.Placement,
+		Home:      before.IsHome && after.Suspended && !before.Suspended,
 	}
 	if left.Empty() && !d.Home {
 		return nil, slots.Departure{}
@@ -236,21 +236,20 @@ func (m *Machine) Hidden() Size {
 // docs/internals/design/sharding.md#key-placement.
 
 // Placement returns the rule of SHARD SPREAD, or nil.
-func (in Internal) Placement() *slots.Placement { return in.tx.ks.Placement() }
+func (tx *Txn) Placement() *slots.Placement { return tx.ks.Placement() }
 
 // Place returns the slot of a key that is spread, and otherwise slots.Home. Sharding must be on.
-func (in Internal) Place(db int, key []byte) uint16 { return in.tx.Ownership().Internal.Place(db, key) }
+func (tx *Txn) Place(db int, key []byte) uint16 { return tx.Ownership().Place(db, key) }
 
 // SpeaksCluster reports whether the client knows that it talks to one shard of several.
-func (in Internal) SpeaksCluster() bool { return in.tx.request.clustered }
+func (tx *Txn) SpeaksCluster() bool { return tx.request.clustered }
 
 // Refuse ends the call with an error that no script can catch. A write is undone with its unit.
-func (in Internal) Refuse(reply resp.Reply) { in.tx.refuse(reply) }
+func (tx *Txn) Refuse(reply resp.Reply) { tx.refuse(reply) }
 
 // OverlappingIndexes returns the search indexes that cover keys which a placement spreads. An index counts until the
 // documents that were dropped with it are deleted.
-func (in Internal) OverlappingIndexes(p *slots.Placement) []*index.Definition {
-	tx := in.tx
+func (tx *Txn) OverlappingIndexes(p *slots.Placement) []*index.Definition {
 	defer tx.Use(tx.Use(p.Database()))
 	if !tx.HasIndexes() {
 		return nil
@@ -264,9 +263,8 @@ func (in Internal) OverlappingIndexes(p *slots.Placement) []*index.Definition {
 // Propose scans for an existing home key that the wider placement p would turn into a spread key. It does one log
 // entry's worth of work, and a later call with the same placement resumes the scan. If done is set and found is not, no
 // such key exists.
-func (in Internal) Propose(p *slots.Placement) (found, done bool) {
-	tx := in.tx
-	rule := tx.Ownership().Internal
+func (tx *Txn) Propose(p *slots.Placement) (found, done bool) {
+	rule := tx.Ownership().Rule
 	if rule.Placement.Covers(p) {
 		return false, true
 	}
@@ -281,19 +279,19 @@ func (in Internal) Propose(p *slots.Placement) (found, done bool) {
 	if done {
 		tx.changeOwnership(withdrawProposal)
 	} else {
-		tx.changeOwnership(func(o *Ownership) { o.Internal = rule })
+		tx.changeOwnership(func(o *Ownership) { o.Rule = rule })
 	}
 	return found, done
 }
 
 func withdrawProposal(o *Ownership) {
-	o.Internal.Proposed = nil
-	o.Internal.Searched = 0
+	o.Proposed = nil
+	o.Searched = 0
 }
 
 // checkProposal forces Propose to restart its scan if the scan could miss a row that is being stored.
 func (tx *Txn) checkProposal(key []byte, row *Row) {
-	rule := &tx.Ownership().Internal
+	rule := &tx.Ownership().Rule
 	if rule.Proposed != nil && tx.mode.isReplicated() && row.Kind != 0 && row.Kind != datatype.System &&
 		rule.Proposed.Spreads(tx.db, key) && !rule.Placement.Spreads(tx.db, key) {
 		tx.changeOwnership(withdrawProposal)

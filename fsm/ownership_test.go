@@ -174,7 +174,7 @@ func TestSuccessorIsSuspended(t *testing.T) {
 	if req.Replies[0].Text != ErrSuspended.Text {
 		t.Errorf("got %q", req.Replies[0].Text)
 	}
-	s.write(func(tx *Txn) { tx.Sweep(10) })
+	s.write(func(tx *Txn) { tx.Sweep(10, true) })
 	if s.Stats().DB[0].Keys != 1 || s.ExpireDue(1000) {
 		t.Error("the expired key was deleted, or sweeps are due although they find nothing")
 	}

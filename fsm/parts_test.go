@@ -42,7 +42,7 @@ func TestLongRows(t *testing.T) {
 
 func testLongRows(t *testing.T, batchBytes int64) {
 	tm := newTxnMachine(t, 1<<20)
-	tm.o.Internal.Ingest = batchBytes
+	tm.o.Sizes.Ingest = batchBytes
 	tm.reopen()
 	tm.do(func(tx *Txn) { tx.SetVersion(gate.RowsInParts) })
 	long := bytes.Repeat([]byte("0123456789"), 300_001)

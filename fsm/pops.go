@@ -111,8 +111,8 @@ func (tx *Txn) putPop(name []byte, p catalog.Pop) {
 }
 
 // RecoverPop returns the reply to an attempt. If that has not been executed, it never will be.
-func (in Internal) RecoverPop(id *PopID) (reply resp.Reply, executed bool) {
-	tx, name := in.tx, popName(id)
+func (tx *Txn) RecoverPop(id *PopID) (reply resp.Reply, executed bool) {
+	tx, name := tx, popName(id)
 	if tx.Ownership() != nil {
 		tx.CheckSlot(id.Slot, true)
 	}

@@ -15,7 +15,7 @@ import (
 //
 //   - A read prefetches for its remaining calls when one of its lookups has waited for the disk (Txn.prefetchRest).
 //   - A walk through a collection then reads the next pages together (typeStore.ReadAhead).
-//   - A write is prefetched by its own node before it is proposed (machineInternal.Load), and so is an expiry sweep.
+//   - A write is prefetched by its own node before it is proposed (Load), and so is an expiry sweep.
 //     Unless recent writes have needed the disk (coldWrites), only a sample of their keys is checked.
 //   - The other nodes prefetch the writes of committed entries beside the applier (batchPrefetch).
 
@@ -153,8 +153,8 @@ func (env *environment) now() int64 {
 
 // noteDiskWait reports that a request has waited for the disk on its own goroutine.
 func (env *environment) noteDiskWait(req *Request, nanos int64) {
-	req.Internal.Cold = true
-	req.Internal.Waits.AddNanos(phase.DiskRead, nanos)
+	req.Cold = true
+	req.Waits.AddNanos(phase.DiskRead, nanos)
 	env.onDiskWait(nanos)
 }
 

@@ -64,12 +64,12 @@ func (s typeStore) ReadAhead(collection uint64, walk btree.Walk) {
 }
 
 // PrefetchPages loads all pages of a row, which may be nil. It is for use by a Prefetcher.
-func (in Internal) PrefetchPages(row *Row) {
+func (tx *Txn) PrefetchPages(row *Row) {
 	if !row.InPages() {
 		return
 	}
-	in.tx.announce(math.MaxInt64)
-	trees := datatype.OpenTrees(StoreOf(in.tx), row.Value)
+	tx.announce(math.MaxInt64)
+	trees := datatype.OpenTrees(StoreOf(tx), row.Value)
 	for i := range trees.Tree {
 		trees.Tree[i].EachPage(func(uint64, btree.Node) {})
 	}

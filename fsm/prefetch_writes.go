@@ -53,7 +53,7 @@ func (w *coldWrites) areCommon() bool { return w.credit.Load() >= coldCallsMin }
 
 // TakeWriteWaits returns how long the lookups for writes have waited for the disk in total since the last call, whether
 // in the applier or ahead of it.
-func (in *machineInternal) TakeWriteWaits() (nanos int64) { return in.prefetcher.writes.waited.Swap(0) }
+func (m *Machine) TakeWriteWaits() (nanos int64) { return m.prefetcher.writes.waited.Swap(0) }
 
 // missSampleCalls are timed in order to decide whether the missPrefetchCalls after them are prefetched.
 const missSampleCalls, missPrefetchCalls = 1 << 10, 1 << 14
@@ -140,8 +140,8 @@ func (tx *Txn) prefetchNow(q *lookupQueue) {
 // PrefetchIfCold makes the lookups that later calls like the current one will need, if that is a logged write that has
 // had to wait for the disk, as has a recent one on the same key. A single call does not justify making the applier wait
 // for rows that may never be used. The lookups see the published state, in the database of the call.
-func (in Internal) PrefetchIfCold(key []byte, predict func() []Prefetch) {
-	if tx := in.tx; tx.mode.isReplicated() && tx.rows.TakeCold() && tx.prefetcher.writes.repeats(key) {
+func (tx *Txn) PrefetchIfCold(key []byte, predict func() []Prefetch) {
+	if tx := tx; tx.mode.isReplicated() && tx.rows.TakeCold() && tx.prefetcher.writes.repeats(key) {
 		tx.prefetchNow(queueOf(tx.db, predict()))
 	}
 }
@@ -165,9 +165,9 @@ func callsOf(entries []Entry) (calls []Call) {
 }
 
 // IsCold reports whether Load has anything to do. It does not wait for the disk.
-func (in *machineInternal) IsCold(calls []Call) bool {
-	p := in.prefetcher
-	if p.predict == nil || in.Complete() {
+func (m *Machine) IsCold(calls []Call) bool {
+	p := m.prefetcher
+	if p.predict == nil || m.store.Cache().Complete() {
 		return false
 	}
 	for c, lookup := range p.probes(calls) {
@@ -204,12 +204,12 @@ func (p *prefetcher) probes(calls []Call) iter.Seq2[*Call, Prefetch] {
 
 // Load loads the rows of calls that req is about to propose, so that the applier does not wait for the disk. It returns
 // how many calls are ready, which is fewer than all if their rows would take too much of the cache.
-func (in *machineInternal) Load(req *Request, calls []Call) (ready int) {
-	if !in.IsCold(calls) {
+func (m *Machine) Load(req *Request, calls []Call) (ready int) {
+	if !m.IsCold(calls) {
 		return len(calls)
 	}
-	p := in.prefetcher
-	start := in.env.now()
+	p := m.prefetcher
+	start := m.env.now()
 	var waited int64
 	if !p.writes.areCommon() {
 		waited = p.untilWait(p.probes(calls))
@@ -223,7 +223,7 @@ func (in *machineInternal) Load(req *Request, calls []Call) (ready int) {
 	if waited == 0 {
 		return len(calls)
 	}
-	in.env.noteDiskWait(req, in.env.now()-start)
+	m.env.noteDiskWait(req, m.env.now()-start)
 	return q.taken()
 }
 
@@ -251,21 +251,21 @@ func replacedKeys(keys []expiringKey) *lookupQueue {
 
 // LoadExpired loads the rows that the next sweep will delete, of up to limit keys that have expired at now. It stops
 // early once it has waited for the disk for waitMax nanoseconds. The sweep should then delete only ready keys.
-func (in *machineInternal) LoadExpired(now int64, limit int, waitMax int64) (ready int, waited int64) {
-	if in.Complete() || in.Enter() != nil {
+func (m *Machine) LoadExpired(now int64, limit int, waitMax int64) (ready int, waited int64) {
+	if m.store.Cache().Complete() || m.store.Enter() != nil {
 		return limit, 0
 	}
-	defer in.Leave()
-	due := nextExpired(in.env, in.Store, now, limit)
+	defer m.store.Leave()
+	due := nextExpired(m.env, m.store, now, limit)
 	for keys := range slices.Chunk(due, store.ParallelReads) {
 		if waited >= waitMax {
 			return ready, waited
 		}
-		p, q := in.prefetcher, replacedKeys(keys)
-		start := in.env.now()
-		if waited > 0 || p.untilWait(q.all(in.env)) > 0 {
+		p, q := m.prefetcher, replacedKeys(keys)
+		start := m.env.now()
+		if waited > 0 || p.untilWait(q.all(m.env)) > 0 {
 			p.round(q, false)
-			waited += in.env.now() - start
+			waited += m.env.now() - start
 		}
 		ready += len(keys)
 	}

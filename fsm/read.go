@@ -58,7 +58,7 @@ func (m *Machine) TryRead(req *Request, now int64) (done bool, err error) {
 
 // read runs the calls once. again means that they must run again because they have avoided waiting for the engine.
 func (m *Machine) read(req *Request, now int64, options store.ReadOptions) (agree, again bool, err error) {
-	for _, w := range req.Internal.Absent {
+	for _, w := range req.Absent {
 		m.applier.tx.events.absent.Add(w)
 	}
 	var blocked int64
@@ -76,7 +76,7 @@ func (m *Machine) read(req *Request, now int64, options store.ReadOptions) (agre
 			blocked = tx.rows.Stats.Blocked
 			if tx.lacksTurn() {
 				req.Discard()
-				req.Internal.SearchDeadline = tx.result.deadline
+				req.SearchDeadline = tx.result.deadline
 			}
 			if tx.hasConflict() || tx.lacksTurn() {
 				return nil

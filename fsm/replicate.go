@@ -28,9 +28,9 @@ type replicator struct {
 }
 
 // Replication returns the replication state. Only a logged write may change it.
-func (in Internal) Replication() *replication.State { return in.tx.replication() }
+func (tx *Txn) Replication() *replication.State { return tx.replication() }
 
-func (tx *Txn) replication() *replication.State { return &tx.ks.Settings.Internal.Replication }
+func (tx *Txn) replication() *replication.State { return &tx.ks.Settings.Replication }
 
 // hasTarget reports whether replicate-for is in effect. It is not while the cluster follows a server, whose commands
 // cannot be rejected.
@@ -58,7 +58,7 @@ func (tx *Txn) endReplicating(failed bool) {
 }
 
 // Replicas returns the stream for commands on the current database, or nil if the call is not replicated.
-func (in Internal) Replicas() *replication.Encoder { return in.tx.replicasIn(in.tx.db) }
+func (tx *Txn) Replicas() *replication.Encoder { return tx.replicasIn(tx.db) }
 
 func (tx *Txn) replicasIn(db int) *replication.Encoder {
 	if !tx.replicator.active || db >= Databases || !tx.mode.isReplicated() {
@@ -69,13 +69,13 @@ func (tx *Txn) replicasIn(db int) *replication.Encoder {
 
 // InStyle runs all or part of a command in the given replication style, and reports whether it made a key change that
 // must be replicated.
-func (in Internal) InStyle(style replication.Style, run func()) (changed bool) {
-	r := &in.tx.replicator
+func (tx *Txn) InStyle(style replication.Style, run func()) (changed bool) {
+	r := &tx.replicator
 	outer, before := r.style, r.changes
 	defer func() { r.style = outer }()
 	r.style = style
 	if style == replication.ByElements {
-		in.tx.replicateElements(run)
+		tx.replicateElements(run)
 	} else {
 		run()
 	}
@@ -102,34 +102,34 @@ func (tx *Txn) replicateKey(db int, key []byte) {
 }
 
 // Lacks reports whether the replicate-for target lacks the features f.
-func (in Internal) Lacks(f replication.Features) bool {
-	return in.tx.hasTarget() && !in.tx.replication().Target.Has(f)
+func (tx *Txn) Lacks(f replication.Features) bool {
+	return tx.hasTarget() && !tx.replication().Target.Has(f)
 }
 
 // CannotHold returns the error for writing data that the replicas do not support.
-func (in Internal) CannotHold(what string) resp.Reply {
+func (tx *Txn) CannotHold(what string) resp.Reply {
 	return resp.NewError(fmt.Sprintf("ERR replicate-for is %v, and that server cannot hold %s",
-		in.Replication().Target, what))
+		tx.Replication().Target, what))
 }
 
 // Unsupported describes the part of a row that the replicas do not support, or returns "" if there is none.
-func (in Internal) Unsupported(row *Row) string {
+func (tx *Txn) Unsupported(row *Row) string {
 	needed := replication.RedisModules
 	if row.Kind == jsontype.Kind {
 		needed = replication.JSON
 	}
 	switch t := registry.Of(row.Kind); {
-	case t.Serialised == rdb.Module && in.Lacks(needed):
+	case t.Serialised == rdb.Module && tx.Lacks(needed):
 		return "keys of type " + t.Name
-	case row.FieldsDue() != 0 && in.Lacks(replication.FieldExpiry):
+	case row.FieldsDue() != 0 && tx.Lacks(replication.FieldExpiry):
 		return "hash fields that expire"
 	}
 	return ""
 }
 
 // IncludeExpired makes expired keys and fields visible until end is called, because replicas mirror the stored rows.
-func (in Internal) IncludeExpired() (end func()) {
-	clock := &in.tx.clock
+func (tx *Txn) IncludeExpired() (end func()) {
+	clock := &tx.clock
 	before := clock.noExpiry
 	clock.noExpiry = true
 	return func() { clock.noExpiry = before }
@@ -143,8 +143,8 @@ func (tx *Txn) replicateRow(key []byte, row *Row, before *layout.RowInfo) {
 		return
 	}
 	// A hash that had expiring fields before the target was set must be able to lose them one by one.
-	if what := tx.Internal().Unsupported(row); what != "" && (row.Kind != Hash || before.FieldsDue == 0) {
-		tx.CutOff(tx.Internal().CannotHold(what))
+	if what := tx.Unsupported(row); what != "" && (row.Kind != Hash || before.FieldsDue == 0) {
+		tx.CutOff(tx.CannotHold(what))
 	}
 	to, style := tx.replicasIn(tx.db), tx.replicator.style
 	if to == nil {
@@ -219,7 +219,7 @@ func (tx *Txn) replicateValue(to *replication.Encoder, key []byte, row *Row) {
 
 func (tx *Txn) payloadOf(key []byte, row *Row) []byte {
 	defer tx.cost.waive()()
-	defer tx.Internal().IncludeExpired()()
+	defer tx.IncludeExpired()()
 	return rdb.Payload(tx.replication().Target.Format(row.FieldsDue() != 0), func(w *rdb.Writer) {
 		registry.Of(row.Kind).Write(StoreOf(tx), w, rdb.Key{Name: key}, row)
 	})

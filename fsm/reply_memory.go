@@ -178,15 +178,15 @@ func (tx *Txn) NewList() ReplyList { return tx.newList(resp.Array) }
 func (tx *Txn) newList(kind resp.Kind) ReplyList {
 	return ReplyList{
 		tx:        tx,
-		kept:      resp.NewList(kind, tx.Internal().Protocol()),
+		kept:      resp.NewList(kind, tx.Protocol()),
 		unchecked: tx.UnitBytes() / largeReadShare,
 	}
 }
 
 // Protocol returns the version of RESP in which the current command may encode its elements, or 0: see resp.Builder.
 // Scripts and custom commands need values. So do writes, whose replies are counted and stored by all nodes alike.
-func (in Internal) Protocol() int {
-	if tx := in.tx; !tx.mode.intendsWrite() && !tx.replies.inScript {
+func (tx *Txn) Protocol() int {
+	if tx := tx; !tx.mode.intendsWrite() && !tx.replies.inScript {
 		return tx.request.protocol
 	}
 	return 0
@@ -305,8 +305,8 @@ func LackedRoom(reply *resp.Reply) int64 {
 func (r *Request) LeaveRest() bool {
 	var bytes int64
 	switch {
-	case r.Internal.Yielded:
-	case r.Internal.Resumable && FirstMoved(r.Replies) >= 0:
+	case r.Yielded:
+	case r.Resumable && FirstMoved(r.Replies) >= 0:
 	case r.Room == nil || len(r.Replies) == 0:
 		return false
 	default:

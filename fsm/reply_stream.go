@@ -33,7 +33,7 @@ func (tx *Txn) newView() *view {
 	v.tx = &Txn{env: tx.env, store: tx.store, rows: tx.rows.Fork(), ks: &v.ks, db: tx.db, clock: tx.clock}
 	v.tx.clock.needsLogTime = false
 	v.tx.watch.streamed = tx.watch.run
-	v.tx.request.protocol = tx.Internal().Protocol()
+	v.tx.request.protocol = tx.Protocol()
 	tx.workspace.leaveValues()
 	tx.env.views.open.Store(v, nil)
 	if tx.mode.writes() {
@@ -162,7 +162,7 @@ func (tx *Txn) LongReply(kind resp.Kind, ranks int64, each Elements) resp.Reply 
 		return all.Reply(kind)
 	}
 	tx.progress(ranks)
-	p := newReplyPart(kind, ranks, tx.Internal().Protocol(), tx.env.wholeReplyBytes())
+	p := newReplyPart(kind, ranks, tx.Protocol(), tx.env.wholeReplyBytes())
 	tx.cost.setLimit(0) // the reply needs no lock from here on
 	each(tx, 0, p.adder())
 	if !p.isFull() || p.elems.Len() == ranks*p.width || !tx.rows.EnsureWritten() {

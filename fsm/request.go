@@ -48,53 +48,50 @@ type Request struct {
 	Tentative Tentative // which writes Machine.Read tries
 	Client    uint64    // the client, for the Observer of this node; 0: none
 
-	// Internal is for Redoubt's own server, and may change in any release.
-	Internal struct {
-		// Protocol is the version of RESP in which the replies are sent, if nothing looks at their elements: see
-		// resp.Builder. Otherwise it is 0.
-		Protocol int
-		// SearchTimeout is the TIMEOUT of searches that name none, in milliseconds.
-		SearchTimeout int64
-		// Timer returns a channel that is closed after some time. If it is nil, a TIMEOUT interrupts no wait.
-		Timer func(nanos int64) (expired <-chan struct{}, stop func())
-		// Waits gets the time for which the request was blocked. It may be nil.
-		Waits *phase.Times
-		// Borrowed means that the memory of the arguments is reused after the replies were written. Apply replaces the
-		// elements of Call.Args of the writes: see Batch.rebind.
-		Borrowed bool
-		// Allowance limits the bytes of rows that the calls change, unless it is 0. It goes into the log. The unit that
-		// exceeds it is rolled back and postponed, and Needed is set to that unit's bytes.
-		Allowance, Needed int64
-		// Awaited lists the keys from which scripts must not take elements. It goes into the log, and is opaque here.
-		// A unit that tries is rolled back, Yielded is set, and the rest is left to the server: see LeaveRest.
-		Awaited []byte
-		Yielded bool
-		// Resumable means that the client submits unanswered calls again. The calls after a redirect are then left to
-		// it, so that they can follow the redirected one: see LeaveRest.
-		Resumable bool
-		// Absent watches the Watched keys that were missing. A read also begins a watch that is new.
-		Absent []*absentkeys.Watch
-		// Absence is the result of checking Absent, and goes into the log. If it is in doubt there, the request is
-		// postponed and Doubts is incremented: see absence.go.
-		Absence payload.Absence
-		Doubts  int
-		// Replied is the memory of earlier replies that share the quota of Room.
-		Replied int64
-		// Cold is set when a call has had to wait for the disk.
-		Cold bool
-		// Failed is the number of trailing calls that were not executed, and have the error of a failed attempt.
-		Failed int
-		// Origin is the client. It is nil for the node's own requests, which only queue for drafts.
-		Origin load.Origin
-		// Meter, if not nil, replaces the machine's. Timed is the execution time that it has seen in the log.
-		Meter load.Meter
-		Timed int64
-		// SearchDeadline is set if the Meter has stopped a search with a TIMEOUT. Queued is how long the request has
-		// waited since, which counts against that TIMEOUT.
-		SearchDeadline, Queued int64
-		// Refuses, if not nil, returns the error with which a call's unit is rejected, or a reply of kind None.
-		Refuses func(c *Call) resp.Reply
-	}
+	// Protocol is the version of RESP in which the replies are sent, if nothing looks at their elements: see
+	// resp.Builder. Otherwise it is 0.
+	Protocol int
+	// SearchTimeout is the TIMEOUT of searches that name none, in milliseconds.
+	SearchTimeout int64
+	// Timer returns a channel that is closed after some time. If it is nil, a TIMEOUT interrupts no wait.
+	Timer func(nanos int64) (expired <-chan struct{}, stop func())
+	// Waits gets the time for which the request was blocked. It may be nil.
+	Waits *phase.Times
+	// Borrowed means that the memory of the arguments is reused after the replies were written. Apply replaces the
+	// elements of Call.Args of the writes: see Batch.rebind.
+	Borrowed bool
+	// Allowance limits the bytes of rows that the calls change, unless it is 0. It goes into the log. The unit that
+	// exceeds it is rolled back and postponed, and Needed is set to that unit's bytes.
+	Allowance, Needed int64
+	// Awaited lists the keys from which scripts must not take elements. It goes into the log, and is opaque here.
+	// A unit that tries is rolled back, Yielded is set, and the rest is left to the server: see LeaveRest.
+	Awaited []byte
+	Yielded bool
+	// Resumable means that the client submits unanswered calls again. The calls after a redirect are then left to
+	// it, so that they can follow the redirected one: see LeaveRest.
+	Resumable bool
+	// Absent watches the Watched keys that were missing. A read also begins a watch that is new.
+	Absent []*absentkeys.Watch
+	// Absence is the result of checking Absent, and goes into the log. If it is in doubt there, the request is
+	// postponed and Doubts is incremented: see absence.go.
+	Absence payload.Absence
+	Doubts  int
+	// Replied is the memory of earlier replies that share the quota of Room.
+	Replied int64
+	// Cold is set when a call has had to wait for the disk.
+	Cold bool
+	// Failed is the number of trailing calls that were not executed, and have the error of a failed attempt.
+	Failed int
+	// Origin is the client. It is nil for the node's own requests, which only queue for drafts.
+	Origin load.Origin
+	// Meter, if not nil, replaces the machine's. Timed is the execution time that it has seen in the log.
+	Meter load.Meter
+	Timed int64
+	// SearchDeadline is set if the Meter has stopped a search with a TIMEOUT. Queued is how long the request has
+	// waited since, which counts against that TIMEOUT.
+	SearchDeadline, Queued int64
+	// Refuses, if not nil, returns the error with which a call's unit is rejected, or a reply of kind None.
+	Refuses func(c *Call) resp.Reply
 
 	// Hooks of this node. Each may be nil, and none may block.
 
@@ -174,10 +171,7 @@ type Entry struct {
 	// changes. The key versions of those changes are never reused, and any following of a Redis server ends.
 	Succeeds bool
 
-	// Internal is not part of the API.
-	Internal struct {
-		AcceptsLoss bool // the operator gives up acknowledged writes with this entry
-	}
+	AcceptsLoss bool // the operator gives up acknowledged writes with this entry
 }
 
 // Discard drops replies that nobody will receive.
@@ -194,7 +188,7 @@ func (r *Request) discardFrom(first int) {
 // rebind replaces the borrowed arguments of a local request's writes by their copies in the payload. Writes thus see
 // immutable bytes on every node, so neither the state nor the effects can refer to memory that is reused.
 func (b *Batch) rebind(d *payload.Decoder) {
-	if b.Local == nil || !b.Local.Internal.Borrowed {
+	if b.Local == nil || !b.Local.Borrowed {
 		return
 	}
 	_ = d.Reset(b.Payload) // this process has encoded the payload from the request
@@ -253,9 +247,9 @@ func (r *Request) content() *payload.Content {
 		Slot:      r.Slot,
 		HasSlot:   r.HasSlot,
 		Census:    r.Census,
-		Allowance: r.Internal.Allowance,
-		Awaited:   r.Internal.Awaited,
-		Absence:   r.Internal.Absence,
+		Allowance: r.Allowance,
+		Awaited:   r.Awaited,
+		Absence:   r.Absence,
 	}
 }
 
@@ -334,7 +328,7 @@ type requestResult struct {
 	denied    []Denied
 	uncounted []string // of the last unit
 	written   int64    // the part of the allowance that finished units have spent
-	timed     int64    // see Request.Internal.Timed
+	timed     int64    // see Request.Timed
 	deadline  int64    // of a search that has to wait for its turn
 	needsLog  bool
 	awaits    bool // a read has met a slot that may be about to arrive

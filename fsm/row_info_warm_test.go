@@ -20,7 +20,7 @@ func machineWithoutInfos(t *testing.T, keys int, infoBytes int64) *Machine {
 		t.Fatal(err)
 	}
 	m = openMachine(t, o)
-	m.WarmCache()
+	m.WarmCache(unpaced)
 	return m
 }
 
@@ -54,7 +54,7 @@ func TestAllKeysKnown(t *testing.T) {
 				t.Errorf("round %d: the engine is searched: %t", i, got)
 			}
 		}
-		m.WarmInfos()
+		m.WarmInfos(unpaced)
 	}
 	wantCount(t, m, keys+2)
 }
@@ -64,7 +64,7 @@ func TestNoRoomForAllKeys(t *testing.T) {
 	const keys = 2 * 341
 	for _, before := range []int{341 / 2, keys} {
 		m := machineWithoutInfos(t, before, 8192)
-		m.WarmInfos()
+		m.WarmInfos(unpaced)
 		if knowsAllKeys(m) != (before < 341) {
 			t.Fatalf("%d keys are all known: %t", before, knowsAllKeys(m))
 		}
@@ -89,7 +89,7 @@ func TestKeysOutgrowTheCache(t *testing.T) {
 		for i := range 1000 {
 			apply(t, m, 1, call(0, fmt.Sprintf("SET key%d value 0", i)))
 		}
-		m.WarmInfos()
+		m.WarmInfos(unpaced)
 		if !knowsAllKeys(m) {
 			t.Fatal("not all keys are known")
 		}

@@ -219,7 +219,7 @@ func (it *rowIterator) skipHidden(valid bool) bool {
 		if served == slot {
 			break
 		}
-		if rule := &it.owner.Internal; rule.IsHome && rule.Placement.HasHomeKeys(rule.Placement.DB) {
+		if rule := &it.owner.Rule; rule.IsHome && rule.Placement.HasHomeKeys(rule.Placement.DB) {
 			if !rule.Placement.Spreads(rule.Placement.DB, key) {
 				break
 			}

@@ -78,7 +78,7 @@ func (s indexStore) PrepareScan() { s.tx.store.WriteSoon() }
 
 func (s indexStore) ScheduleSteps() { taskQueue{s.tx}.add(stepIndexes, nil) }
 
-func (s indexStore) Approximates() bool { return s.tx.ks.Settings.Internal.Approximates }
+func (s indexStore) Approximates() bool { return s.tx.ks.Settings.Approximates }
 
 func (s indexStore) Keys() int64 { return s.Counters().Keys }
 
@@ -152,8 +152,7 @@ func (s indexStore) Nanos() int64 {
 
 // Searching is like IndexesOf, for a command that returns a search reply unmodified. The result is an index.Reading if
 // that reply goes straight to a client.
-func (in Internal) Searching() index.Database {
-	tx := in.tx
+func (tx *Txn) Searching() index.Database {
 	if tx.replies.inScript || tx.mode != modeRead && tx.mode != modeBetween {
 		return IndexesOf(tx)
 	}
@@ -167,7 +166,7 @@ type searchReading struct {
 	firstRandom randomSource
 }
 
-func (s *searchReading) Protocol() int            { return s.tx.Internal().Protocol() }
+func (s *searchReading) Protocol() int            { return s.tx.Protocol() }
 func (s *searchReading) InTransaction() bool      { return s.tx.request.atomic || s.tx.request.marked }
 func (s *searchReading) HasRoom(bytes int64) bool { return s.tx.HasRoom(bytes) }
 

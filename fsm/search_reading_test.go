@@ -24,7 +24,7 @@ func withLongDocument(t *testing.T) *txnMachine {
 // search runs f as the only call of a request, and returns the text of the reply.
 func (tm *txnMachine) search(req *Request, f func(index.Reading)) string {
 	tm.t.Helper()
-	tm.call = func(tx *Txn) { f(tx.Internal().Searching().(index.Reading)) }
+	tm.call = func(tx *Txn) { f(tx.Searching().(index.Reading)) }
 	req.Calls = []Call{{Args: [][]byte{[]byte("F")}, Read: true}}
 	if _, err := tm.m.Read(req, 0); err != nil {
 		tm.t.Fatal(err)
@@ -56,7 +56,7 @@ func TestTimeoutEndsTheWaitForTheTurn(t *testing.T) {
 	tm := withLongDocument(t)
 	tm.m.env.largeReads.slow <- struct{}{}
 	req := &Request{Clock: func() int64 { return 7 }}
-	req.Internal.Timer = func(nanos int64) (<-chan struct{}, func()) {
+	req.Timer = func(nanos int64) (<-chan struct{}, func()) {
 		if nanos != int64(time.Millisecond) {
 			t.Errorf("the timer is set to %d ns", nanos)
 		}

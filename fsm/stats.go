@@ -43,11 +43,8 @@ type Stats struct {
 	CompactionDebtBytes int64
 	ReadAmp             int64 // tables that a lookup may have to search, without bloom filters
 
-	// Internal is not part of the API.
-	Internal struct {
-		DB    [Databases]databaseUse
-		Reads store.DiskReads
-	} `json:"-"`
+	Use   [Databases]databaseUse
+	Reads store.DiskReads
 }
 
 // databaseUse holds the size and the limit of a database, and its part of the counters of Stats.
@@ -94,7 +91,7 @@ func useOf(ks *keyspace.State, db int, c *databaseCounters) databaseUse {
 		Misses:    c.misses.Load(),
 		Evicted:   c.evicted.Load(),
 	}
-	use.InUse = use != databaseUse{} || ks.Settings.Internal.Limits.Of(db).HasPolicy
+	use.InUse = use != databaseUse{} || ks.Settings.Limits.Of(db).HasPolicy
 	use.Policy = ks.PolicyOf(db)
 	return use
 }
@@ -123,7 +120,7 @@ func (m *Machine) Stats() Stats {
 		CompactionDebtBytes: int64(p.Compact.EstimatedDebt),
 		ReadAmp:             int64(p.ReadAmp()),
 	}
-	st.Internal.Reads = m.store.DiskReads()
+	st.Reads = m.store.DiskReads()
 	state := m.store.RLock()
 	defer m.store.RUnlock()
 	for i := range st.DB {
@@ -135,7 +132,7 @@ func (m *Machine) Stats() Stats {
 		st.KeyHits += use.Hits
 		st.KeyMisses += use.Misses
 		st.EvictedKeys += use.Evicted
-		st.Internal.DB[db] = use
+		st.Use[db] = use
 	}
 	st.Sessions = state.Keyspace.DBs[SessionDB].Keys
 	m.ttls.fill(&st, m.store.Cache(), state)
@@ -208,11 +205,11 @@ func (st *Stats) Add(before *Stats) {
 	st.CacheMisses += before.CacheMisses
 	st.Flushes += before.Flushes
 	st.Compactions += before.Compactions
-	st.Internal.Reads.Lookups += before.Internal.Reads.Lookups
-	st.Internal.Reads.Slow += before.Internal.Reads.Slow
-	st.Internal.Reads.SlowNanos += before.Internal.Reads.SlowNanos
-	for db := range st.Internal.DB {
-		use, earlier := &st.Internal.DB[db], &before.Internal.DB[db]
+	st.Reads.Lookups += before.Reads.Lookups
+	st.Reads.Slow += before.Reads.Slow
+	st.Reads.SlowNanos += before.Reads.SlowNanos
+	for db := range st.Use {
+		use, earlier := &st.Use[db], &before.Use[db]
 		use.Hits += earlier.Hits
 		use.Misses += earlier.Misses
 		use.Evicted += earlier.Evicted

@@ -33,7 +33,7 @@ type stopwatch struct {
 }
 
 // Progress reports work that the cost of the call does not include yet, in units of cost.
-func (in Internal) Progress(units int64) { in.tx.progress(units) }
+func (tx *Txn) Progress(units int64) { tx.progress(units) }
 
 func (tx *Txn) progress(units int64) {
 	tx.watch.units += units

@@ -64,7 +64,7 @@ func TestHeadersWithoutValues(t *testing.T) {
 func TestExpiryKeepsStoredValue(t *testing.T) {
 	for _, ingestBytes := range []int64{0, 1} {
 		tm := newColdMachine(t, gate.CheapScans, 100_000)
-		tm.o.Internal.Ingest = ingestBytes
+		tm.o.Sizes.Ingest = ingestBytes
 		tm.reopen()
 		for _, at := range []int64{farFuture, farFuture + 1, 0} {
 			tm.do(func(tx *Txn) {
@@ -95,7 +95,7 @@ func TestFormsOfLongStrings(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	want := map[string][]byte{}
 	cold, warm := newTxnMachine(t, 0), newTxnMachine(t, 1<<30)
-	cold.o.Internal.Ingest, warm.o.BufferBytes = 1, 1<<30
+	cold.o.Sizes.Ingest, warm.o.BufferBytes = 1, 1<<30
 	cold.reopen()
 	warm.reopen()
 	for step := range 120 {

@@ -101,7 +101,7 @@ func TestPartsOfStrings(t *testing.T) {
 		tm := newTxnMachine(t, cacheBytes)
 		model := newStringModel(1, text)
 		local := rand.New(rand.NewPCG(uint64(i), 2))
-		tm.o.Internal.Ingest = int64(i / 2 % 2)
+		tm.o.Sizes.Ingest = int64(i / 2 % 2)
 		tm.o.BufferBytes = []int64{1 << 30, 100_000}[i/4]
 		tm.reopen()
 		tm.do(func(tx *Txn) { tx.SetVersion(gate.CheapScans) })

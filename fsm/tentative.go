@@ -40,7 +40,7 @@ func (tx *Txn) hasKey(key []byte) bool {
 }
 
 // HasKey reports whether a key exists, without affecting any statistics.
-func (in Internal) HasKey(key []byte) bool { return in.tx.hasKey(key) }
+func (tx *Txn) HasKey(key []byte) bool { return tx.hasKey(key) }
 
 // NeedLog records that the request has an effect that must go through the log. This aborts a read.
 func (tx *Txn) NeedLog() { tx.result.needsLog = true }

@@ -18,8 +18,8 @@ func TestTimestampsSurviveRestartsAndMoves(t *testing.T) {
 		Version: gate.RisingTime,
 		Exec: func(tx *Txn, args [][]byte) resp.Reply {
 			other, _ := strconv.ParseInt(string(args[0]), 10, 64)
-			tx.Internal().AdoptTimestamp(other)
-			return resp.NewInt(tx.Internal().Timestamp(0))
+			tx.AdoptTimestamp(other)
+			return resp.NewInt(tx.Timestamp(0))
 		},
 	}
 	for i, step := range []struct {

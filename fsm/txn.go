@@ -49,13 +49,6 @@ type Txn struct {
 	pageKeyBuffer [layout.PageKeySize]byte
 }
 
-// Internal provides the Txn methods reserved for Redoubt's own commands. It is not covered by the compatibility promise
-// and may change in any release.
-type Internal struct{ tx *Txn }
-
-// Internal returns the methods that are not part of the API.
-func (tx *Txn) Internal() Internal { return Internal{tx: tx} }
-
 // setRequest prepares the transaction for the calls of a request. A nil request ends the previous one.
 func (tx *Txn) setRequest(req *Request) {
 	tx.result = requestResult{}
@@ -68,7 +61,7 @@ func (tx *Txn) setRequest(req *Request) {
 		caller:    req.Caller,
 		checked:   req.Users,
 		client:    req.Client,
-		protocol:  req.Internal.Protocol,
+		protocol:  req.Protocol,
 		census:    req.Census,
 		clustered: req.Clustered,
 		noWrites:  req.NoWrites,
@@ -76,15 +69,15 @@ func (tx *Txn) setRequest(req *Request) {
 		onRead:    req.OnRead,
 		trace:     req.Trace,
 		abandoned: req.Abandoned,
-		quota:     replyQuota{ask: req.Room, taken: req.Internal.Replied},
+		quota:     replyQuota{ask: req.Room, taken: req.Replied},
 
 		atomic:        req.Atomic,
 		clock:         req.Clock,
-		timer:         req.Internal.Timer,
-		searchTimeout: req.Internal.SearchTimeout,
-		queued:        req.Internal.Queued,
-		origin:        req.Internal.Origin,
-		meter:         req.Internal.Meter,
+		timer:         req.Timer,
+		searchTimeout: req.SearchTimeout,
+		queued:        req.Queued,
+		origin:        req.Origin,
+		meter:         req.Meter,
 	}
 	tx.rows.NoTouch = req.NoTouch
 }

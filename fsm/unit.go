@@ -179,11 +179,11 @@ func (tx *Txn) AddScriptCost(units int64) {
 	}
 }
 
-// Awaited returns Request.Internal.Awaited in the log, and otherwise nil.
-func (in Internal) Awaited() []byte { return in.tx.request.awaited }
+// Awaited returns Request.Awaited in the log, and otherwise nil.
+func (tx *Txn) Awaited() []byte { return tx.request.awaited }
 
-// YieldToWaiters rolls back the current unit, and ends its request: see Request.Internal.Yielded. It panics.
-func (in Internal) YieldToWaiters() { in.tx.CutOff(errAwaited) }
+// YieldToWaiters rolls back the current unit, and ends its request: see Request.Yielded. It panics.
+func (tx *Txn) YieldToWaiters() { tx.CutOff(errAwaited) }
 
 // mustWait reports whether the last unit was rolled back because it wrote to a locked key, touched a migrating slot,
 // yielded to blocked clients, or needs more subscriber counts or a larger allowance.
@@ -199,9 +199,9 @@ func (tx *Txn) mustWait() bool {
 func (tx *Txn) explainWait(req *Request) {
 	switch tx.unit.failure.Cause {
 	case resp.CauseAllowance:
-		req.Internal.Needed = tx.unit.failure.Int
+		req.Needed = tx.unit.failure.Int
 	case resp.CauseAwaited:
-		req.Internal.Yielded = true
+		req.Yielded = true
 	case resp.CauseUncounted:
 		req.Uncounted = append(req.Uncounted, payload.Miss{
 			Call:      &req.Calls[tx.request.call].Args[0],

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/fsm/internal/payload"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 	"redoubt/internal/redis/resp"
@@ -91,7 +92,7 @@ func transaction(t *testing.T, m *Machine, list []Call) *Request {
 	t.Helper()
 	req := &Request{Calls: list, Atomic: true}
 	e := remoteEntry(m.Applied().Index+1, 1)
-	e.Batches = []Batch{{Payload: AppendTransaction(nil, req), Local: req}}
+	e.Batches = []Batch{{Payload: transactionPayload(req), Local: req}}
 	if err := m.Apply([]Entry{e}); err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +124,7 @@ func TestTransactionIsUndoneAsAWhole(t *testing.T) {
 	}
 	wantRead(t, m, 0, 0, "GET a", "$-1 ")
 	e := remoteEntry(1, 1)
-	e.Batches = []Batch{{Payload: AppendTransaction(nil, req)}}
+	e.Batches = []Batch{{Payload: transactionPayload(req)}}
 	if err := other.Apply([]Entry{e}); err != nil {
 		t.Fatal(err)
 	}
@@ -330,3 +331,5 @@ func TestSizeLimitStaysAsReleased(t *testing.T) {
 		}
 	}
 }
+
+func transactionPayload(req *Request) []byte { return payload.Append(nil, req.content(), true) }

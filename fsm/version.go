@@ -24,7 +24,7 @@ func (tx *Txn) SetVersion(version uint32) {
 	tx.ks.Settings.Version = version
 	if before < gate.IndexStructures && version >= gate.IndexStructures {
 		// A new multi-node cluster starts at the first version, and is raised before any client writes.
-		tx.ks.Settings.Internal.Approximates = before == gate.First && !tx.HasKeys()
+		tx.ks.Settings.Approximates = before == gate.First && !tx.HasKeys()
 		tx.scheduleIndexSteps()
 	}
 }

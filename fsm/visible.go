@@ -132,7 +132,7 @@ func (tx *Txn) Count(db int) int64 {
 func (tx *Txn) countExpiring(until int64, test func(key []byte, at int64) bool) (n int64) {
 	o := tx.ownershipOf(tx.db)
 	tx.walkExpiring(tx.db, until, func(at int64, key []byte) bool {
-		if !layout.IsSystemKey(key) && (o == nil || !o.Hides(o.Internal.Place(tx.db, key))) && test(key, at) {
+		if !layout.IsSystemKey(key) && (o == nil || !o.Hides(o.Place(tx.db, key))) && test(key, at) {
 			n++
 		}
 		tx.AddWork(lookupCost + int64(len(key))/loadedBytesPerUnit)

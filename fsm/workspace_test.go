@@ -136,7 +136,7 @@ func (r *logRun) exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 	case "fail":
 		tx.CutOff(resp.NewError("ERR undone"))
 	case "sweep":
-		return resp.NewInt(int64(tx.Sweep(10)))
+		return resp.NewInt(int64(tx.Sweep(10, true)))
 	case "watch":
 		r.watched = []fsm.Watched{tx.Watch(args[1])}
 	case "hold", "release":

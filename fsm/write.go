@@ -71,7 +71,7 @@ func (tx *Txn) SetExpire(key []byte, at int64) bool {
 	}
 	changed := *row
 	changed.ExpireAt = at
-	if tx.Internal().InStyle(replication.ByCall, func() { tx.putRow(key, changed) }) {
+	if tx.InStyle(replication.ByCall, func() { tx.putRow(key, changed) }) {
 		tx.replicateExpiry(key, at)
 	}
 	return true
@@ -226,7 +226,7 @@ func (tx *Txn) SwapDB(a, b int) {
 		x := tx.changeDB(a)
 		y := tx.changeDB(b)
 		*x, *y = *y, *x
-		tx.Internal().Replicas().Add("SWAPDB", resp.Decimal(int64(a)), resp.Decimal(int64(b)))
+		tx.Replicas().Add("SWAPDB", resp.Decimal(int64(a)), resp.Decimal(int64(b)))
 		tx.noteReplaced(a)
 		tx.noteReplaced(b)
 		if a != b {

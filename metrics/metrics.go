@@ -39,14 +39,8 @@ type Node interface {
 type Server interface {
 	Figures() server.Figures
 	Statistics() server.Statistics
-}
-
-// certificateHolder is a Server that knows the certificates in use, as server.Server does.
-type certificateHolder interface {
 	CertificateExpiry() map[string]time.Time
 }
-
-var _ certificateHolder = (*server.Server)(nil)
 
 // Handler returns the HTTP handler for scrapes. It supports Prometheus's text format and OpenMetrics.
 func Handler(node Node, srv Server, logger *zap.Logger) http.Handler {
@@ -55,17 +49,19 @@ func Handler(node Node, srv Server, logger *zap.Logger) http.Handler {
 
 func sampleOf(node Node, srv Server) *metric.Sample {
 	figures := node.Figures()
-	s := &metric.Sample{Status: figures.Status, Node: &figures, Server: srv.Figures(), Statistics: srv.Statistics()}
-	if holder, ok := srv.(certificateHolder); ok {
-		s.Certificates = holder.CertificateExpiry()
+	return &metric.Sample{
+		Status:       figures.Status,
+		Node:         &figures,
+		Server:       srv.Figures(),
+		Statistics:   srv.Statistics(),
+		Certificates: srv.CertificateExpiry(),
 	}
-	return s
 }
 
 // WaitingHandler serves metrics while a node is waiting to start.
 func WaitingHandler(logger *zap.Logger) http.Handler {
 	s := &metric.Sample{Waiting: true}
-	s.Server.Internal.Alarms = &alarm.List{alarm.OfWaiting("")}
+	s.Server.Alarms = &alarm.List{alarm.OfWaiting("")}
 	return handlerOf(logger, newCollector(func() *metric.Sample { return s }, metric.Waiting, metric.Alarms))
 }
 

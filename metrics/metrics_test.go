@@ -32,6 +32,8 @@ func (f *fake) Figures() redoubt.Figures { return f.node }
 
 type fakeServer struct{ *fake }
 
+func (fakeServer) CertificateExpiry() map[string]time.Time { return nil }
+
 func (f fakeServer) Figures() server.Figures       { return f.fake.server }
 func (f fakeServer) Statistics() server.Statistics { return f.stats }
 

@@ -237,7 +237,7 @@ type endpointSearch struct {
 func (e *endpointSearch) wire(g *Group) {
 	e.shared = g.shared()
 	if tcp, ok := g.cfg.Transport.(*transport.TCP); ok {
-		e.transport = tcp.Internal()
+		e.transport = tcp
 	}
 }
 

@@ -358,7 +358,7 @@ func (s *syncer) tick() {
 	if s.unsyncedFor() >= unsyncedMax {
 		s.behindUntil = now + health.StallTime(s.time.election())
 	}
-	if t, _ := s.log.Internal().Durable(); s.state.appending > 0 || t.Durable != s.durable {
+	if t, _ := s.log.Durable(); s.state.appending > 0 || t.Durable != s.durable {
 		s.durable = t.Durable
 		s.busyAt = now
 	}
@@ -371,7 +371,7 @@ func (s *syncer) tick() {
 // lacksDurable reports whether the durable index still needs to be stored. It only serves as evidence for peers, so a
 // single node skips it.
 func (s *syncer) lacksDurable() bool {
-	_, dirty := s.log.Internal().Durable()
+	_, dirty := s.log.Durable()
 	return dirty && len(s.peers.members().Members) > 1
 }
 
@@ -387,7 +387,7 @@ func (s *syncer) sync() {
 	size := s.bytes.Swap(0)
 	s.writing.begin(began, size)
 	defer s.writing.end()
-	if err := errors.Join(s.log.Internal().StoreDurable(), s.log.Sync()); err != nil {
+	if err := errors.Join(s.log.StoreDurable(), s.log.Sync()); err != nil {
 		s.life.fail(fmt.Errorf("sync log: %w", err))
 		return
 	}

@@ -178,13 +178,13 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 		return err
 	}
 	start := a.time.now()
-	readBefore := localReadTime(a.machine)
+	readBefore := a.machine.LocalReadTime()
 	if err := failpoint.ApplyAfter.After(a.machine.Apply(b.entries)); err != nil {
 		return fmt.Errorf("apply log entries up to %d: %w", last.Index, err)
 	}
 	now := a.time.now()
 	a.entryTime = (now - start) / time.Duration(len(entries))
-	local := a.lastDiskWait() + localReadTime(a.machine) - readBefore
+	local := a.machine.LastDiskWait() + a.machine.LocalReadTime() - readBefore
 	a.latency.Add(now, max(now-start-local, 0), len(entries))
 	a.index.noteApplyTime(len(entries), now-start)
 	a.clock.noteApplied(a.machine.Time())
@@ -222,15 +222,6 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 		return markRemoved(a.log, a.peers.self, "according to the log")
 	}
 	return nil
-}
-
-// lastDiskWait returns how much of the last Apply the state machine has spent on disk reads, if it can tell. That time
-// says nothing about a node's health: the proposer of a write reads its rows beforehand, and its peers cannot.
-func (a *applier) lastDiskWait() time.Duration {
-	if m, ok := a.machine.(interface{ LastDiskWait() time.Duration }); ok {
-		return m.LastDiskWait()
-	}
-	return 0
 }
 
 // applyChanges passes the batch's membership changes to raft.
@@ -427,7 +418,7 @@ func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 		var event history.Event
 		event, err = decodeEvent(e)
 		ms.History = ms.History.Apply(out.Index, out.Term, event)
-		out.Internal.AcceptsLoss = event.AcceptsLoss()
+		out.AcceptsLoss = event.AcceptsLoss()
 		changed = true
 		b.mark = out.Index
 	case data[0] == entryMember:

@@ -41,13 +41,9 @@ type BroadcastHandler interface {
 	// Lost reports a possible gap after the messages heard from a member so far. If from is 0, there has been no leader
 	// for so long that this node may be partitioned.
 	Lost(from uint64)
-}
-
-// numberedHandler is a BroadcastHandler that also receives message numbers, which are the same on all members.
-type numberedHandler interface {
 	// HeardNumbered is called after Heard, and also for keepalives. run identifies the sender's process, and first is
 	// the number of the first message; no lower-numbered message from that run will follow. This node's own keepalives
-	// are reported, but its own messages are not.
+	// are reported, but its own messages are not. The numbers are the same on all members.
 	HeardNumbered(from, run, first uint64, messages [][]byte)
 }
 
@@ -405,9 +401,7 @@ func (b *broadcastReceiver) membersChanged(before *membership) {
 func (b *broadcastReceiver) reportOwnKeepalive(first uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if h, ok := b.handler.(numberedHandler); ok {
-		h.HeardNumbered(b.peers.self, b.peers.process.run, first, nil)
-	}
+	b.handler.HeardNumbered(b.peers.self, b.peers.process.run, first, nil)
 }
 
 // reportSilence reports members that have been silent for too long. Their messages may not reach this node, and a
@@ -519,9 +513,7 @@ func (b *broadcastReceiver) accept(from uint64, s *broadcastSource, f receivedFr
 	if len(messages) > 0 {
 		b.handler.Heard(from, messages)
 	}
-	if h, ok := b.handler.(numberedHandler); ok {
-		h.HeardNumbered(from, run, first, messages)
-	}
+	b.handler.HeardNumbered(from, run, first, messages)
 	if header != nil && header.wantsReceipt {
 		b.sendReceipt(from, s, header.applied, relayed)
 	}

@@ -17,6 +17,8 @@ func (h *hearer) Heard(_ uint64, messages [][]byte) {
 		h.got = append(h.got, string(m))
 	}
 }
+func (h *hearer) HeardNumbered(_, _, _ uint64, _ [][]byte) {}
+
 func (h *hearer) Lost(uint64) { h.got = append(h.got, "lost") }
 
 // Frames of a broken stream may arrive late, twice, or not at all, and those of an earlier run after later

@@ -39,6 +39,16 @@ type StateMachine interface {
 	// Apply applies entries in order, in one or more batches. A batch's effects, its last position and the latest
 	// Entry.Meta must become visible atomically, and later durable atomically. An error stops the node.
 	Apply(entries []Entry) error
+	// Executing returns the index of the entry that is being applied, or 0. It does not block.
+	Executing() uint64
+	// LocalReadTime returns the total time that Apply has spent on reads. Only the node that proposed a request executes
+	// its reads, so they must not count when appliers are compared. It does not block.
+	LocalReadTime() time.Duration
+	// LastDiskWait returns how much of the last Apply was spent on disk reads. That time says nothing about a node's
+	// health: the proposer of a write reads its rows beforehand, and its peers cannot.
+	LastDiskWait() time.Duration
+	// IsUpkeep reports whether a proposal is the cluster's own, such as a sweep, and so is no write that could be lost.
+	IsUpkeep(payload []byte) bool
 	// Time returns the latest time of the applied entries, and Ahead of the last entry with a time.
 	Time() (now, ahead int64)
 	// Hash returns a hash of the state right after the entry with this index. It is the same on every node.
@@ -101,6 +111,7 @@ type Config struct {
 	// IncomingDir receives snapshots. It must be on the file system of the state.
 	IncomingDir string
 	FS          vfs.FS
+	TransferFS  vfs.FS // for sending and receiving snapshots; nil means FS
 	Transport   Transport
 	Logger      *zap.Logger
 
@@ -145,11 +156,11 @@ type Config struct {
 	// Broadcasts receives what other members broadcast. If it is nil, this node ignores broadcasts and sends
 	// no pulses.
 	Broadcasts BroadcastHandler
-	// Missed reports that this node may lack messages of a delivery that succeeds: see Internal.BeginDelivery. from is
+	// Missed reports that this node may lack messages of a delivery that succeeds: see BeginDelivery. from is
 	// their sender, or this node if it has become absent, or 0 as in BroadcastHandler.Lost. It must not block, and may
 	// be nil.
 	Missed func(from uint64)
-	// Listens reports whether this node still needs the deliveries that Internal.Attend has asked for. Senders stop
+	// Listens reports whether this node still needs the deliveries that Attend has asked for. Senders stop
 	// waiting for a learner that does not. It must not block, and may be nil.
 	Listens func() bool
 	// Wall and Clock are the sources of time. Wall returns the time of day. Clock never goes back; it measures leases

@@ -134,7 +134,7 @@ func (c *stateCheck) setCorrupt(why string) bool {
 
 // ProvenCorrupt reports whether this node's state is known to be wrong. After a comparison without a majority the node
 // is corrupt too, but its state may be the right one. The log stores only the reason, whose prefix tells the two apart.
-func (g *Internal) ProvenCorrupt() bool {
+func (g *Group) ProvenCorrupt() bool {
 	why := g.Corrupt()
 	return why != "" && !strings.HasPrefix(why, undecidedWhy)
 }

@@ -23,7 +23,7 @@ import (
 // the receipts, and returns nil or ErrUncertain.
 //
 // Errors: those of ReadBarrier.
-func (g *Internal) BeginDelivery() (finish func() error, err error) {
+func (g *Group) BeginDelivery() (finish func() error, err error) {
 	if len(g.peers.members().Members) == 1 && g.View().Leader == g.peers.self {
 		return func() error { return nil }, nil
 	}
@@ -47,7 +47,7 @@ func (g *Internal) BeginDelivery() (finish func() error, err error) {
 
 // OrderDeliveries puts the messages of subsequent deliveries after those of a log entry, on every member. The state
 // machine calls it while it applies the entry. See order.go.
-func (g *Internal) OrderDeliveries(index uint64) { g.deliveries.lastMessage.Store(index) }
+func (g *Group) OrderDeliveries(index uint64) { g.deliveries.lastMessage.Store(index) }
 
 // receipt reports a member's progress.
 type receipt struct {
@@ -69,7 +69,7 @@ type delivery struct {
 // deliveries tracks this node's deliveries in progress. It is safe for concurrent use.
 type deliveries struct {
 	shared
-	lastMessage atomic.Uint64 // see Internal.OrderDeliveries
+	lastMessage atomic.Uint64 // see OrderDeliveries
 
 	mu           sync.Mutex
 	open         map[*delivery]bool // those that may have sent messages
@@ -370,7 +370,7 @@ func (l *loop) logAttendance(e attendanceEntry, overdue bool) answer {
 // before the caller is ready for it, which the caller can detect with stillAttends.
 //
 // Errors: see ReadBarrier.
-func (g *Internal) Attend() (stillAttends func() bool, err error) {
+func (g *Group) Attend() (stillAttends func() bool, err error) {
 	if err := g.ReadBarrier(); err != nil {
 		return nil, err
 	}

@@ -29,7 +29,7 @@ func withDeliveries(t *testing.T, test func(t *testing.T, c *cluster, leader, a,
 
 func (c *cluster) beginDelivery(from uint64) (finish func() error) {
 	c.t.Helper()
-	finish, err := c.nodes[from].Internal().BeginDelivery()
+	finish, err := c.nodes[from].BeginDelivery()
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestDeliveryOutlastsLeader(t *testing.T) {
 func TestDeliveryPassesOver(t *testing.T) {
 	withDeliveries(t, func(t *testing.T, c *cluster, leader, a, b uint64) {
 		c.space.Store(uint32(raftnode.SpaceNone))
-		stillAttends, _ := c.nodes[b].Internal().Attend()
+		stillAttends, _ := c.nodes[b].Attend()
 		c.net.isolate(b, true)
 		c.deliver(a, "first", leader)
 		logged := c.nodes[leader].Status().LastIndex
@@ -137,7 +137,7 @@ func TestDeliveryPassesOver(t *testing.T) {
 		c.wantNoMiss(leader, a)
 		c.net.isolate(b, false)
 		c.eventually("the member learns of its absence", func() bool { return !stillAttends() })
-		stillAttends, err := c.nodes[b].Internal().Attend()
+		stillAttends, err := c.nodes[b].Attend()
 		if err != nil || !stillAttends() {
 			t.Fatalf("the member does not return: %v", err)
 		}
@@ -194,7 +194,7 @@ func TestDeliveryToAttendingLearner(t *testing.T) {
 		if err := c.change(leader, raftnode.OpDemote, raftnode.Member{ID: learner}); err != nil {
 			t.Fatal(err)
 		}
-		stillAttends, err := c.nodes[learner].Internal().Attend()
+		stillAttends, err := c.nodes[learner].Attend()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -216,7 +216,7 @@ func TestOrderDeliveries(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.cutBetween(leader, b, false)
-		c.nodes[leader].Internal().OrderDeliveries(c.nodes[leader].Status().Applied)
+		c.nodes[leader].OrderDeliveries(c.nodes[leader].Status().Applied)
 		finish := c.beginDelivery(leader)
 		if !slices.Contains(c.nodes[b].machine.items(), "logged") {
 			t.Error("the delivery can overtake the entry")

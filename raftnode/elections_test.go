@@ -157,7 +157,7 @@ func TestLongerPromiseIsNotBackdated(t *testing.T) {
 	answer := s.frames[0].data
 	s.do("release")
 	hello := s.process("2").Hello(1)
-	hello.Internal.Promise = 5 * time.Second
+	hello.Promise = 5 * time.Second
 	s.do("hold 2 1 MsgHeartbeatResp")
 	leader.Receive(hello, answer)
 	s.do("awake 1")

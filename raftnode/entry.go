@@ -50,10 +50,7 @@ type Entry struct {
 	// Meta is the group's metadata from this entry on, for StateMachine.State. nil means no change.
 	Meta []byte
 
-	// Internal is not part of the API.
-	Internal struct {
-		AcceptsLoss bool // the operator gives up acknowledged writes with this entry
-	}
+	AcceptsLoss bool // the operator gives up acknowledged writes with this entry
 }
 
 // Committed is one proposal in a committed entry.

@@ -59,7 +59,7 @@ const (
 	frameProbe            = 38 // a timestamp and optional padding, on the bulk stream
 	frameHistory          = 39 // a history.Report
 	frameHistoryAsk       = 40 // likewise, and the receiver answers with its own
-	frameHint             = 41 // see Internal.HintLeader
+	frameHint             = 41 // see HintLeader
 	frameAwaiting         = 42 // whether the sender has an awaited proposal: see logRetention
 )
 

@@ -111,7 +111,7 @@ func open(cfg Config, stepped bool) (*Group, error) {
 	if why := cfg.Log.Corrupt(); why != "" {
 		g.check.setCorrupt(why)
 	}
-	if why := cfg.Log.Internal().Conflict(); why != "" {
+	if why := cfg.Log.Conflict(); why != "" {
 		g.trust.setConflict(why)
 	}
 	if err := g.startRaft(); err != nil {
@@ -244,9 +244,9 @@ func (g *Group) MarkCorrupt(why string) { g.life.onLoop(func() { g.check.markCor
 // followers allow. Entries are applied meanwhile.
 func (g *Group) MakeSnapshot() (Position, error) { return g.snapshots.create() }
 
-// BroadcastNumbered is like Broadcast, but also returns the run and message number that numberedHandlers on other
-// members will see.
-func (g *Internal) BroadcastNumbered(message []byte) (run, number uint64) {
+// Broadcast sends a message to all other members. It does not block and does not retain message. It returns the run and
+// the number that their BroadcastHandlers will see.
+func (g *Group) Broadcast(message []byte) (run, number uint64) {
 	return g.peers.process.run, g.broadcaster.add(message)
 }
 
@@ -264,7 +264,7 @@ const hintBacklogMax = 64 << 10
 
 // HintLeader sends a dispensable message to the leader, without waiting. Releases up to 0.9.0 ignore it. It shares no
 // stream with heartbeats or broadcasts, and gives way to forwarded writes on a congested link.
-func (g *Internal) HintLeader(message []byte) {
+func (g *Group) HintLeader(message []byte) {
 	leader := g.View().Leader
 	if leader != 0 && leader != g.cfg.NodeID && g.peers.stats()[leader].QueuedBytes < hintBacklogMax {
 		g.peers.sendOn(leader, transport.Bulk, []byte{frameHint}, message)
@@ -272,7 +272,7 @@ func (g *Internal) HintLeader(message []byte) {
 }
 
 // OnHint sets the receiver of HintLeader, which must not block. Only Config.Begin may call it.
-func (g *Internal) OnHint(receive func(message []byte)) { g.onHint = receive }
+func (g *Group) OnHint(receive func(message []byte)) { g.onHint = receive }
 
 // raftLogger passes raft's messages to zap. Raft reports every vote, while Group logs what matters to
 // operators, so raft's info messages are logged at debug level.
@@ -287,13 +287,6 @@ func (l raftLogger) Panic(v ...any)                 { panic(fmt.Sprint(v...)) }
 func (l raftLogger) Panicf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
 
 func (l raftLogger) Warningf(format string, v ...any) { l.Warnf(format, v...) }
-
-// Internal extends Group with methods for Redoubt's own packages. It is not covered by the compatibility promise and
-// may change in any release.
-type Internal struct{ *Group }
-
-// Internal returns the methods that are not part of the public API.
-func (g *Group) Internal() *Internal { return &Internal{Group: g} }
 
 // lifecycle runs the goroutines of a group and stops them, after Close or after a failure. It is safe for
 // concurrent use.

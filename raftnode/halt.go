@@ -19,14 +19,14 @@ import (
 
 // Halt returns why this node waits for the operator, or nil. A halted group fails all proposals with ErrNoLeader. Its
 // read barriers pass, so the caller has to reject reads. Halt does not block.
-func (g *Internal) Halt() *history.Halt { return g.forks.current().halt }
+func (g *Group) Halt() *history.Halt { return g.forks.current().halt }
 
 // ExplainHalt adds h.Commands to the result of Halt, for as long as that has the same losses. It does not block.
-func (g *Internal) ExplainHalt(h history.Halt) { g.forks.explained.Store(&h) }
+func (g *Group) ExplainHalt(h history.Halt) { g.forks.explained.Store(&h) }
 
 // BackupBarrier is like ReadBarrier, but a halted node only waits for its own durable entries, since the node that
 // holds the lost writes has no leader.
-func (g *Internal) BackupBarrier() error {
+func (g *Group) BackupBarrier() error {
 	if g.Halt() != nil {
 		return g.WaitApplied(g.OwnReport().Durable)
 	}
@@ -34,15 +34,15 @@ func (g *Internal) BackupBarrier() error {
 }
 
 // OwnReport describes the log of this node as of the last tick. It does not block.
-func (g *Internal) OwnReport() history.Report { return g.forks.current().report }
+func (g *Group) OwnReport() history.Report { return g.forks.current().report }
 
 // ReportArchive submits the timeline of an archive as possible evidence. It does not block.
-func (g *Internal) ReportArchive(location string, t history.Timeline) {
+func (g *Group) ReportArchive(location string, t history.Timeline) {
 	g.mail.deliverReport(&history.Report{Holder: history.Holder{Addr: location}, Timeline: t})
 }
 
 // AcceptLoss gives up the writes that the cluster has lost at a fork. Errors: see Change.
-func (g *Internal) AcceptLoss(fork history.ForkID, timeout time.Duration) error {
+func (g *Group) AcceptLoss(fork history.ForkID, timeout time.Duration) error {
 	switch halt := g.Halt(); {
 	case !halt.Concerns(fork):
 		return &RefusalError{fmt.Sprintf("this node is not halted by the loss %v: see redoubt status", fork)}
@@ -55,7 +55,7 @@ func (g *Internal) AcceptLoss(fork history.ForkID, timeout time.Duration) error 
 
 // Record logs a Loss or a Foreign fork that was found outside the group, unless the log has it already or the cluster
 // version predates gate.Clones. Errors: see Change.
-func (g *Internal) Record(e history.Event, timeout time.Duration) error {
+func (g *Group) Record(e history.Event, timeout time.Duration) error {
 	isLogged := func() bool { return g.peers.members().History.Reflects(e) }
 	if g.peers.version() < gate.Clones || isLogged() {
 		return nil
@@ -65,7 +65,7 @@ func (g *Internal) Record(e history.Event, timeout time.Duration) error {
 
 // Claimant returns a process that has lately called from another address than its member's, with acknowledged writes
 // that this node lacks, while that member is unreachable. It is either a witness that has moved or a clone.
-func (g *Internal) Claimant() (_ history.Holder, found bool) {
+func (g *Group) Claimant() (_ history.Holder, found bool) {
 	holder, found := g.forks.claimant()
 	return holder, found && !g.links.isConnected(holder.Node)
 }
@@ -98,7 +98,7 @@ type forkMonitor struct {
 	timeline      *ownTimeline
 	askLeader     func(request) bool
 	forgetListing func(id uint64) // drops the incarnation reported by a member on another branch
-	conflict      func() string   // see Internal.Conflict
+	conflict      func() string   // see Conflict
 	rand          func() uint64
 	addr          string
 	waived        int64 // for the next history.Beginning
@@ -109,8 +109,8 @@ type forkMonitor struct {
 	unsettled bool          // see isUnsettled
 	askAt     time.Duration // when to ask the leader again to log a loss
 	published atomic.Pointer[forkView]
-	claim     atomic.Pointer[claim]        // see Internal.Claimant
-	explained atomic.Pointer[history.Halt] // see Internal.ExplainHalt
+	claim     atomic.Pointer[claim]        // see Claimant
+	explained atomic.Pointer[history.Halt] // see ExplainHalt
 }
 
 func (f *forkMonitor) wire(g *Group) {
@@ -125,7 +125,7 @@ func (f *forkMonitor) wire(g *Group) {
 		addr:          g.cfg.RaftAddr,
 		reports:       map[uint64]history.Report{},
 	}
-	if g.cfg.Log.Internal().AcceptedLoss() {
+	if g.cfg.Log.AcceptedLoss() {
 		f.waived = g.cfg.Wall().UnixMilli()
 	}
 }
@@ -159,7 +159,7 @@ func (f *forkMonitor) durableElsewhere() (index uint64) {
 }
 
 func (f *forkMonitor) start() error {
-	stored, err := f.log.Internal().Evidence()
+	stored, err := f.log.Evidence()
 	for _, r := range stored.Reports {
 		f.reports[r.Holder.Node] = r
 	}
@@ -175,7 +175,7 @@ func (f *forkMonitor) start() error {
 // A caller may be a clone, whose writes are no loss. Evidence about a listed member therefore comes only from the
 // refusal that this node receives when it dials the listed address (see Group.Refused).
 func (f *forkMonitor) admit(h transport.Hello) error {
-	own, other := f.current().report, h.Internal.History
+	own, other := f.current().report, h.History
 	if other == nil || h.To != f.peers.self || h.ClusterID != f.peers.clusterID {
 		return nil
 	}
@@ -191,7 +191,7 @@ func (f *forkMonitor) admit(h transport.Hello) error {
 	}
 	refusal := f.peers.refuse(refusedFork, h, "the histories of nodes %d and %d differ after entry %d",
 		h.From, h.To, c.Index)
-	refusal.Internal.History = &own
+	refusal.History = &own
 	return refusal
 }
 
@@ -323,7 +323,7 @@ func (f *forkMonitor) publish(view *forkView) {
 func (f *forkMonitor) record(found history.Findings) {
 	if !history.SameLosses(found.Halt, f.stored.Halt) || len(found.Reports) != len(f.stored.Reports) {
 		f.stored = found.Evidence
-		if err := f.log.Internal().SetEvidence(found.Evidence); err != nil {
+		if err := f.log.SetEvidence(found.Evidence); err != nil {
 			f.life.fail(err)
 		}
 	}
@@ -337,10 +337,10 @@ func (f *forkMonitor) record(found history.Findings) {
 }
 
 // Conflict returns why this node rejects its leader without proof of a lost write, or "". It does not block.
-func (g *Internal) Conflict() string { return g.trust.conflictReason() }
+func (g *Group) Conflict() string { return g.trust.conflictReason() }
 
 // Unverified reports whether this node has lately followed a leader that no longer lists any of its epochs.
-func (g *Internal) Unverified() bool { return g.trust.isUnverified() }
+func (g *Group) Unverified() bool { return g.trust.isUnverified() }
 
 // unverifiedNotice is how long Unverified keeps returning true.
 const unverifiedNotice = time.Hour
@@ -450,7 +450,7 @@ func (t *leaderTrust) refuse(leader leadership) {
 		"%d. The others may have started from old copies of their volumes.",
 		leader.id, t.forks.current().report.Durable)
 	t.setConflict(why)
-	if err := t.log.Internal().MarkConflict(why); err != nil {
+	if err := t.log.MarkConflict(why); err != nil {
 		t.life.fail(err)
 	}
 	_ = t.state.rn.ForgetLeader() // it fails only on a leader

@@ -29,6 +29,7 @@ import (
 // listMachine is a StateMachine that keeps every payload. Only checkpoints make it durable, so a restart
 // replays the log from the last one.
 type listMachine struct {
+	raftnode.Unmeasured
 	applyTime time.Duration // of each proposal
 
 	fs vfs.FS

@@ -51,7 +51,7 @@ import (
 
 // CheckHealing asks the leader whether a member would be allowed to heal once it has stopped, and returns nil if so.
 // The leader then briefly rejects the same request for other members: see healingReservation.
-func (g *Internal) CheckHealing(id uint64, timeout time.Duration) *healing.Refusal {
+func (g *Group) CheckHealing(id uint64, timeout time.Duration) *healing.Refusal {
 	if refused := g.peers.members().supportsHealing(); refused != nil {
 		return refused
 	}
@@ -64,7 +64,7 @@ func (g *Internal) CheckHealing(id uint64, timeout time.Duration) *healing.Refus
 
 // Claim asks the leader to admit a node at the node's own request, and returns the member once the change is applied
 // locally. It is idempotent. For description, see Change.Description.
-func (g *Internal) Claim(
+func (g *Group) Claim(
 	claim healing.Claim, node Member, description []byte, timeout time.Duration,
 ) (Member, *healing.Refusal) {
 	joinsAny := claim.Cluster == 0 && claim.Cause == ""
@@ -184,7 +184,7 @@ type healingReservation struct {
 // reservationElections is the length of a healingReservation, in election timeouts.
 const reservationElections = 3
 
-// serveCheckHealing serves Internal.CheckHealing, on the leader.
+// serveCheckHealing serves CheckHealing, on the leader.
 func (mc *memberChanges) serveCheckHealing(id uint64) answer {
 	if mc.isPending() {
 		return answer{Refused: changeUnderWay}
@@ -280,7 +280,7 @@ func (c *replacements) mayRun(id uint64) bool {
 }
 
 // Ledger returns the record of healings and removals, as of the last applied entry. The caller must not modify it.
-func (g *Internal) Ledger() healing.Ledger { return g.peers.members().Ledger }
+func (g *Group) Ledger() healing.Ledger { return g.peers.members().Ledger }
 
 // recorded returns a copy of the membership that records c, which has just taken effect. was is the member before the
 // change.
@@ -312,7 +312,7 @@ func (ms membership) recorded(c Change, was Member) membership {
 // whether there was a removal or a count to clear.
 //
 // Errors: those of ReadBarrier; ErrUncertain.
-func (g *Internal) Readmit(raftAddr string, timeout time.Duration) (bool, error) {
+func (g *Group) Readmit(raftAddr string, timeout time.Duration) (bool, error) {
 	if err := g.ReadBarrier(); err != nil {
 		return false, err
 	}
@@ -335,7 +335,7 @@ func (g *Internal) Readmit(raftAddr string, timeout time.Duration) (bool, error)
 	return err == nil, err
 }
 
-// logReadmission serves Internal.Readmit, on the leader. The ledger is empty before gate.Healing, so no older build
+// logReadmission serves Readmit, on the leader. The ledger is empty before gate.Healing, so no older build
 // gets the entry.
 func (mc *memberChanges) logReadmission(r healing.Readmission) answer {
 	if _, changes := mc.peers.members().Ledger.WithReadmission(r); !changes {

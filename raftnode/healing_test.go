@@ -176,9 +176,9 @@ func TestCorruptMemberHealsOnceSilent(t *testing.T) {
 	s.run()
 	s.acknowledge() // the proof
 	s.acknowledge()
-	if s.Internal().Ledger().Underway != 3 || s.loop.check.isCorruptMember(3) {
+	if s.Ledger().Underway != 3 || s.loop.check.isCorruptMember(3) {
 		t.Errorf("the ledger is %+v, and the corrupt members are %v",
-			s.Internal().Ledger(), s.loop.check.corruptMembers)
+			s.Ledger(), s.loop.check.corruptMembers)
 	}
 }
 

@@ -15,10 +15,10 @@ import (
 )
 
 // Health returns this node's view of the health of its group. It does not block.
-func (g *Internal) Health() health.Summary { return g.health.summary() }
+func (g *Group) Health() health.Summary { return g.health.summary() }
 
 // HearsLeader reports whether this node and its leader currently exchange heartbeats. It does not block.
-func (g *Internal) HearsLeader() bool { return g.health.hearsLeader() }
+func (g *Group) HearsLeader() bool { return g.health.hearsLeader() }
 
 var probePadding [health.LargeFrame]byte
 
@@ -60,7 +60,7 @@ func (h *healthMonitor) wire(g *Group) {
 		traffic:     func(uint64) health.Traffic { return health.Traffic{Unknown: !g.life.stepped} },
 	}
 	if tcp, ok := g.cfg.Transport.(*transport.TCP); ok {
-		h.traffic = tcp.Internal().Traffic
+		h.traffic = tcp.Traffic
 	}
 }
 
@@ -268,21 +268,6 @@ func (v *localHealth) wire(g *Group) {
 	}
 }
 
-// entryReporter is a StateMachine that reports its progress during Apply.
-type entryReporter interface {
-	// Executing returns the index of the entry that is being applied, or 0. It does not block.
-	Executing() uint64
-}
-
-// localReadTime returns the total time that Apply has spent on reads, if the state machine can tell. Only the node that
-// proposed a request executes its reads, so they must not count when appliers are compared. It does not block.
-func localReadTime(machine StateMachine) time.Duration {
-	if m, ok := machine.(interface{ LocalReadTime() time.Duration }); ok {
-		return m.LocalReadTime()
-	}
-	return 0
-}
-
 // noteWakeup records how late a tick has arrived.
 func (v *localHealth) noteWakeup(late time.Duration) { v.wakeups.Add(v.time.now(), late, 1) }
 
@@ -311,11 +296,8 @@ func (v *localHealth) measure(now time.Duration) health.Vitals {
 func (v *localHealth) measureApplier(now time.Duration) {
 	m := &v.last
 	applied := v.index.applied()
-	executing := uint64(0)
-	if machine, ok := v.machine.(entryReporter); ok {
-		executing = machine.Executing()
-	}
-	readTime := localReadTime(v.machine)
+	executing := v.machine.Executing()
+	readTime := v.machine.LocalReadTime()
 	if applied == m.Applied && executing == v.executing && applied < m.Stored {
 		m.Applying = max(0, now-v.progressAt-max(0, readTime-v.readTime)) // a snapshot resets the total
 		return

@@ -151,7 +151,7 @@ func (l *lease) membersChanged() {
 type ownPromise struct {
 	time   *timing
 	logger *zap.Logger
-	log    *raftlog.Internal
+	log    *raftlog.Log
 	life   *lifecycle
 
 	until     time.Duration // a leader's lease may depend on this node until then
@@ -162,7 +162,7 @@ func (p *ownPromise) wire(g *Group) {
 	*p = ownPromise{
 		time:   &g.time,
 		logger: g.cfg.Logger,
-		log:    g.cfg.Log.Internal(),
+		log:    g.cfg.Log,
 		life:   &g.life,
 	}
 }
@@ -247,10 +247,10 @@ func (p *peerPromises) noteAnswer(from transport.Hello) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	peer, known := p.peers[from.From]
-	if known && peer.length != from.Internal.Promise {
+	if known && peer.length != from.Promise {
 		peer.since = peer.answered + 1
 	}
-	peer.length = from.Internal.Promise
+	peer.length = from.Promise
 	peer.answered = p.time.now()
 	p.peers[from.From] = peer
 }

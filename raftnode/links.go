@@ -41,7 +41,7 @@ func (k *links) wire(g *Group) {
 }
 
 func (k *links) noteHello(h transport.Hello) {
-	k.states.update(h.From, func(s *linkState) { s.reports = h.Internal.Monitors })
+	k.states.update(h.From, func(s *linkState) { s.reports = h.Monitors })
 }
 
 func (k *links) forget(id uint64)           { k.states.forget(id) }

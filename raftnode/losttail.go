@@ -45,7 +45,7 @@ type lostTail struct {
 	committed uint64 // the commit index when raft started
 	ticks     int    // since this node last asked for reports
 	reports   map[uint64]heardReport
-	explained *atomic.Value // a string: see Internal.AwaitedVotes
+	explained *atomic.Value // a string: see AwaitedVotes
 }
 
 func (t *lostTail) wire(g *Group) {
@@ -211,7 +211,7 @@ func (t *lostTail) explainWait() {
 }
 
 // AwaitedVotes returns why there is no leader if a power failure is the reason, or "". It does not block.
-func (g *Internal) AwaitedVotes() string {
+func (g *Group) AwaitedVotes() string {
 	why, _ := g.awaitedVotes.Load().(string)
 	return why
 }

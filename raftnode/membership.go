@@ -280,7 +280,7 @@ type Change struct {
 	// Description describes the joining node's program: see Program. If it is nil, the handshake checks the program
 	// later. Only the leader uses it; it is not logged.
 	Description []byte `json:"says,omitempty"`
-	// Claim is set by Internal.Claim. Only the leader uses it; it is not logged.
+	// Claim is set by Claim. Only the leader uses it; it is not logged.
 	Claim *healing.Claim `json:"claim,omitempty"`
 	// Healing marks an OpReplace that the node itself has requested, and that also sets its RaftAddr. Only the leader
 	// sets it.
@@ -432,11 +432,6 @@ type Roster struct {
 	LastID    uint64 // the highest id ever assigned
 	Version   uint32 // of the cluster
 	Ledger    healing.Ledger
-	// Internal is not part of the API.
-	Internal rosterInternal
-}
-
-type rosterInternal struct {
 	Ancestors []uint64 // the clusters from which this one descends by restores
 	Epochs    []history.Epoch
 	// Incarnations are those of all past and present members.
@@ -447,11 +442,13 @@ type rosterInternal struct {
 func DecodeRoster(meta []byte) (Roster, error) {
 	ms, err := decodeMembership(meta)
 	return Roster{
-		ClusterID: ms.ClusterID,
-		Members:   ms.Members,
-		LastID:    ms.LastID,
-		Version:   ms.version(),
-		Ledger:    ms.Ledger,
-		Internal:  rosterInternal{ms.Ancestors, ms.History.Epochs, ms.incarnations()},
+		ClusterID:    ms.ClusterID,
+		Members:      ms.Members,
+		LastID:       ms.LastID,
+		Version:      ms.version(),
+		Ledger:       ms.Ledger,
+		Ancestors:    ms.Ancestors,
+		Epochs:       ms.History.Epochs,
+		Incarnations: ms.incarnations(),
 	}, err
 }

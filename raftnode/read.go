@@ -257,7 +257,7 @@ func (r *reads) receiveRequest(sender transport.Hello, body []byte) func() {
 	if !decodeNumbers(body, &id) {
 		return nil
 	}
-	from, byRound := sender.From, sender.Internal.ReadsByRound
+	from, byRound := sender.From, sender.ReadsByRound
 	return func() { r.handleRequest(from, id, byRound) }
 }
 

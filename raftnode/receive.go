@@ -32,10 +32,10 @@ func (g *Group) Hello(to uint64) transport.Hello {
 		Last:            last,
 		Term:            g.View().Term,
 	}
-	h.Internal.Promise = g.promises.own()
-	h.Internal.ReadsByRound = !g.cfg.Lease
-	h.Internal.Monitors = true
-	h.Internal.History = &g.forks.current().report
+	h.Promise = g.promises.own()
+	h.ReadsByRound = !g.cfg.Lease
+	h.Monitors = true
+	h.History = &g.forks.current().report
 	g.incarnations.describe(&h)
 	return h
 }
@@ -52,7 +52,7 @@ func (g *Group) Admit(h transport.Hello) error {
 	}
 	g.roll.noteHello(h)
 	g.links.noteHello(h)
-	g.mail.deliverReport(h.Internal.History)
+	g.mail.deliverReport(h.History)
 	return nil
 }
 
@@ -75,7 +75,7 @@ func (g *Group) Unreached(id uint64, addr string, err error) { g.links.dialFaile
 // Refused implements transport.Handler. This node stops if the refusals show that it was removed, or that its data
 // directory is not the original one.
 func (g *Group) Refused(id uint64, err *transport.RefusedError) {
-	g.mail.deliverReport(err.Internal.History)
+	g.mail.deliverReport(err.History)
 	g.links.refused(id, err)
 }
 

@@ -16,7 +16,7 @@ func TestAncestorsBeginWithTheirGate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if roster, err := DecodeRoster(meta); err != nil || !slices.Equal(roster.Internal.Ancestors, want) {
+		if roster, err := DecodeRoster(meta); err != nil || !slices.Equal(roster.Ancestors, want) {
 			t.Errorf("version %d: %s, %v", version, meta, err)
 		}
 	}

@@ -18,13 +18,13 @@ const leaderlessStopElections = 5
 
 // RequestStop irrevocably announces that this node wants to stop. The returned channel is closed once the node is safe
 // to stop, or when further waiting cannot help. The node keeps working normally until it is closed.
-func (g *Internal) RequestStop() <-chan struct{} {
+func (g *Group) RequestStop() <-chan struct{} {
 	g.mail.call(g.shutdownGuard.begin)
 	return g.shutdownGuard.cleared
 }
 
 // StopAwaits returns what RequestStop waits for, or "".
-func (g *Internal) StopAwaits() string {
+func (g *Group) StopAwaits() string {
 	awaits, _ := g.shutdownGuard.awaits.Load().(string)
 	return awaits
 }

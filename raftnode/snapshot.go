@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -248,15 +249,6 @@ const (
 	retryFactor                     = 9
 )
 
-// transferFS returns the file system through which snapshots are sent and received. A StateMachine may provide its own,
-// to pace them.
-func (c *Config) transferFS() vfs.FS {
-	if m, ok := c.Machine.(interface{ TransferFS() vfs.FS }); ok {
-		return m.TransferFS()
-	}
-	return c.FS
-}
-
 // snapshotSender streams snapshots to followers, each on its own goroutine. The loop calls start.
 type snapshotSender struct {
 	shared
@@ -273,7 +265,7 @@ type snapshotSender struct {
 func (s *snapshotSender) wire(g *Group) {
 	*s = snapshotSender{
 		shared:    g.shared(),
-		fs:        g.cfg.transferFS(),
+		fs:        cmp.Or(g.cfg.TransferFS, g.cfg.FS),
 		machine:   g.cfg.Machine,
 		store:     g.cfg.Snapshots,
 		retention: &g.loop.retention,
@@ -543,7 +535,7 @@ type snapshotReceiver struct {
 func (r *snapshotReceiver) wire(g *Group) {
 	*r = snapshotReceiver{
 		shared:   g.shared(),
-		fs:       g.cfg.transferFS(),
+		fs:       cmp.Or(g.cfg.TransferFS, g.cfg.FS),
 		machine:  g.cfg.Machine,
 		ownSpace: g.cfg.Space,
 		dir:      &g.incomingDir,

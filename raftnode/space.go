@@ -70,15 +70,15 @@ func keptWhenLow(disk diskBudget) int64 {
 }
 
 // SetDisk keeps the log within a budget. It must be called from Config.Begin.
-func (g *Internal) SetDisk(disk diskBudget) { g.disk.diskBudget = disk }
+func (g *Group) SetDisk(disk diskBudget) { g.disk.diskBudget = disk }
 
 // MakingSnapshot reports whether a snapshot is being made, after which the log will be truncated.
-func (g *Internal) MakingSnapshot() bool { return g.snapshots.isMaking() }
+func (g *Group) MakingSnapshot() bool { return g.snapshots.isMaking() }
 
 // EvictSnapshots frees the disk space of the snapshots that are not being sent or installed.
-func (g *Internal) EvictSnapshots() {
+func (g *Group) EvictSnapshots() {
 	if g.snapshots.senders.Load() == 0 {
-		g.cfg.Snapshots.Internal().Evict()
+		g.cfg.Snapshots.Evict()
 	}
 	if g.incomingDir.hasExpired() && g.incomingDir.begin() == nil {
 		g.incomingDir.end()

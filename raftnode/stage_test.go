@@ -272,7 +272,7 @@ func (p *process) dial() {
 func (p *process) hello(to uint64) transport.Hello {
 	h := p.Hello(to)
 	if p.released {
-		h.Internal = transport.Hello{}.Internal
+		h.Traits = transport.Hello{}.Traits
 	}
 	return h
 }
@@ -358,7 +358,7 @@ func (p *process) isSyncing() bool {
 		return false
 	}
 	stored, _, _ := p.log.InitialState()
-	hard := p.Internal().StepStatus().HardState
+	hard := p.StepStatus().HardState
 	if hard.GetTerm() == stored.GetTerm() && hard.GetVote() == stored.GetVote() {
 		return false
 	}

@@ -61,7 +61,7 @@ func (g *Group) Leaderless() time.Duration { return g.view.leaderless() }
 func (g *Group) Lag(index uint64) uint64 { return g.index.lag(index) }
 
 // Backlog estimates how long this node needs to apply the entries that Lag counts.
-func (g *Internal) Backlog(index uint64) time.Duration { return g.index.backlog(index) }
+func (g *Group) Backlog(index uint64) time.Duration { return g.index.backlog(index) }
 
 // Lacks reports whether this node has yet to apply entries up to an index, or others that it knows to be committed. A
 // new member has nothing until it gets a snapshot.
@@ -90,7 +90,7 @@ func (ms *membership) incarnations() []uint64 {
 func (g *Group) Membership() ([]byte, error) { return json.Marshal(g.peers.members()) }
 
 // Applied returns the index of the last applied entry. It does not block.
-func (g *Internal) Applied() uint64 { return g.index.applied() }
+func (g *Group) Applied() uint64 { return g.index.applied() }
 
 // Version returns the cluster version, as of the last applied entry.
 func (g *Group) Version() uint32 { return g.peers.version() }
@@ -125,7 +125,7 @@ func (g *Group) Corrupt() string { return g.check.corruptReason() }
 func (g *Group) LogTime() (ms int64, known bool) { return g.clock.logTime() }
 
 // LogMicros is LogTime in microseconds, from cluster version 2 on.
-func (g *Internal) LogMicros() int64 {
+func (g *Group) LogMicros() int64 {
 	now, _ := g.clock.bothTimes()
 	return now.Microseconds()
 }
@@ -249,7 +249,7 @@ func describe(e *pb.Entry) LoggedEntry {
 }
 
 // Stalls attributes a wait that has just ended to this node's disk, its applier and elections.
-func (g *Internal) Stalls(wait time.Duration) (t phase.Times) {
+func (g *Group) Stalls(wait time.Duration) (t phase.Times) {
 	t[phase.Disk] = g.appender.history.Stalled(wait)
 	t[phase.Applier] = g.applier.history.Stalled(wait)
 	// The old leader was gone before this node noticed, so attribute everything up to the end of the election to it.

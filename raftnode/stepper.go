@@ -163,7 +163,7 @@ func (s *Stepper) SyncAll() (done func() bool) {
 
 // StepDeliver broadcasts a message as a delivery, after the caller has passed a Read. The channel gets the outcome. The
 // group must be driven by a Stepper.
-func (g *Internal) StepDeliver(message []byte) <-chan error {
+func (g *Group) StepDeliver(message []byte) <-chan error {
 	b := &g.broadcaster
 	d := g.deliveries.begin(b.nextNumber())
 	b.add(message)
@@ -172,9 +172,9 @@ func (g *Internal) StepDeliver(message []byte) <-chan error {
 	return d.done
 }
 
-// StepAttend reports whether this node is marked present. If not, it sends Internal.Attend's request to the leader
+// StepAttend reports whether this node is marked present. If not, it sends Attend's request to the leader
 // once. The group must be driven by a Stepper.
-func (g *Internal) StepAttend() bool {
+func (g *Group) StepAttend() bool {
 	ms, self := g.peers.members(), g.peers.self
 	if !ms.mustAttend(self, ms.Attendance[self]) {
 		return true
@@ -184,11 +184,11 @@ func (g *Internal) StepAttend() bool {
 }
 
 // StepStatus returns raft's in-memory state. The group must be driven by a Stepper.
-func (g *Internal) StepStatus() raft.BasicStatus { return g.loop.raftStatus() }
+func (g *Group) StepStatus() raft.BasicStatus { return g.loop.raftStatus() }
 
 func (l *loop) raftStatus() raft.BasicStatus { return l.state.rn.BasicStatus() }
 
 // StepWithholdsVote reports whether a promise to a leader binds this node. The group must be driven by a Stepper.
-func (g *Internal) StepWithholdsVote() bool { return g.loop.withholdsVote() }
+func (g *Group) StepWithholdsVote() bool { return g.loop.withholdsVote() }
 
 func (l *loop) withholdsVote() bool { return l.promise.sinceEnd(l.time.now()) < 0 }

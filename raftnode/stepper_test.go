@@ -15,6 +15,7 @@ import (
 
 // nullMachine is a StateMachine that keeps only its position.
 type nullMachine struct {
+	Unmeasured
 	pos        Position
 	meta       []byte
 	now, ahead int64
@@ -149,7 +150,7 @@ func (s *steppedGroup) elect() {
 
 // receive hands over a frame of a peer that has the same settings.
 func (s *steppedGroup) receive(from uint64, frame []byte) {
-	s.Group.receive(transport.Hello{From: from, Internal: s.Hello(from).Internal}, frame)
+	s.Group.receive(transport.Hello{From: from, Traits: s.Hello(from).Traits}, frame)
 }
 
 func (s *steppedGroup) fromPeer(m *pb.Message) {
@@ -169,3 +170,11 @@ func (s *steppedGroup) sendSnapshot(to, index uint64) {
 		Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: &index}},
 	})
 }
+
+// Unmeasured completes a StateMachine that reports no progress or waits, and has no upkeep.
+type Unmeasured struct{}
+
+func (Unmeasured) Executing() uint64            { return 0 }
+func (Unmeasured) LocalReadTime() time.Duration { return 0 }
+func (Unmeasured) LastDiskWait() time.Duration  { return 0 }
+func (Unmeasured) IsUpkeep([]byte) bool         { return false }

@@ -129,7 +129,7 @@ var verbs = map[string]verb{
 	// awaits 1: shows why node 1 cannot be spared.
 	"awaits": {1, func(s *story, args []string) {
 		s.waiting = append(s.waiting, request{
-			args[0] + " awaits", func() (bool, string) { return true, s.process(args[0]).Internal().StopAwaits() },
+			args[0] + " awaits", func() (bool, string) { return true, s.process(args[0]).StopAwaits() },
 		})
 	}},
 	// space 1 low: node 1 is short of disk space. With ok it has enough.
@@ -139,7 +139,7 @@ var verbs = map[string]verb{
 	// findings 1: shows the faults that node 1 would raise alarms for.
 	"findings": {1, func(s *story, args []string) {
 		var faults []health.Fault
-		for _, f := range s.process(args[0]).Internal().Health().Findings {
+		for _, f := range s.process(args[0]).Health().Findings {
 			faults = append(faults, f.Fault)
 		}
 		s.waiting = append(s.waiting, request{args[0] + " finds", func() (bool, string) { return true, fmt.Sprint(faults) }})
@@ -236,7 +236,7 @@ func (s *story) propose(args []string) {
 
 func (s *story) requestStop(names []string) {
 	for _, name := range names {
-		cleared := s.process(name).Internal().RequestStop()
+		cleared := s.process(name).RequestStop()
 		s.waiting = append(s.waiting, request{
 			name, func() (bool, string) { return await.IsClosed(cleared), "may stop" },
 		})

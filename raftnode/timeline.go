@@ -14,7 +14,7 @@ import (
 )
 
 // Timeline describes the applied entries of this node. It does not block.
-func (g *Internal) Timeline() history.Timeline {
+func (g *Group) Timeline() history.Timeline {
 	durable := g.Durable() // read first, so that the other fields are at least as recent
 	return history.Timeline{
 		Epochs:    g.peers.members().History.Epochs,
@@ -22,9 +22,6 @@ func (g *Internal) Timeline() history.Timeline {
 		LastWrite: g.timeline.latestWrite().UpTo(durable),
 	}
 }
-
-// upkeepClassifier is implemented by a StateMachine that can identify maintenance proposals, whose loss is harmless.
-type upkeepClassifier interface{ IsUpkeep(payload []byte) bool }
 
 // ownTimeline derives this node's timeline from its state and from the entries that it has yet to apply. Those matter
 // after a restart, when the state may be old, and on a new leader. Only the loop may call read and timeAt.
@@ -51,13 +48,13 @@ func (o *ownTimeline) wire(g *Group) {
 // start loads the stored timeline and accounts for entries applied beyond its durable index.
 func (o *ownTimeline) start() {
 	o.events = map[Position]history.Event{}
-	stored, _ := o.log.Internal().Durable()
+	stored, _ := o.log.Durable()
 	applied := o.index.applied()
 	o.noteWrite(stored.LastWrite)
 	o.noteWrite(o.findWrite(stored.Durable, applied))
 	// Entries that begin or end an epoch are always synced immediately.
 	epoch := history.Timeline{Epochs: o.peers.members().History.Epochs, Durable: applied}.Current()
-	o.log.Internal().AdvanceDurable(max(epoch.First, epoch.Last), o.latestWrite())
+	o.log.AdvanceDurable(max(epoch.First, epoch.Last), o.latestWrite())
 }
 
 func (o *ownTimeline) latestWrite() history.Write {
@@ -92,13 +89,12 @@ func (o *ownTimeline) noteSnapshot(s *pb.Snapshot) {
 }
 
 // noteDurable passes the durable index to the log, whose next append stores it.
-func (o *ownTimeline) noteDurable() { o.log.Internal().AdvanceDurable(o.durable(), o.latestWrite()) }
+func (o *ownTimeline) noteDurable() { o.log.AdvanceDurable(o.durable(), o.latestWrite()) }
 
 // lastWriteOf returns the last write among entries, or zero.
 func (o *ownTimeline) lastWriteOf(entries ...Entry) history.Write {
-	classifier, ok := o.machine.(upkeepClassifier)
 	for _, e := range slices.Backward(entries) {
-		if slices.ContainsFunc(e.Proposals, func(p Committed) bool { return !ok || !classifier.IsUpkeep(p.Payload) }) {
+		if slices.ContainsFunc(e.Proposals, func(p Committed) bool { return !o.machine.IsUpkeep(p.Payload) }) {
 			return history.Write{Index: e.Index, Time: e.Time - e.Ahead}
 		}
 	}
@@ -107,7 +103,7 @@ func (o *ownTimeline) lastWriteOf(entries ...Entry) history.Write {
 
 // findWrite returns the last write among the entries in (after, last], or zero.
 func (o *ownTimeline) findWrite(after, last uint64) history.Write {
-	return o.log.Internal().LastWrite(after, last, func(logged *pb.Entry) history.Write {
+	return o.log.LastWrite(after, last, func(logged *pb.Entry) history.Write {
 		e, _ := Effects(logged) // the applier reports the error
 		return o.lastWriteOf(e)
 	})
@@ -125,14 +121,14 @@ func (o *ownTimeline) timeAt(index uint64) int64 {
 // fails if the log changes concurrently.
 func (o *ownTimeline) read(last, term uint64) (t history.Timeline, s history.State, err error) {
 	o.noteDurable()
-	t, _ = o.log.Internal().Durable()
+	t, _ = o.log.Durable()
 	ms, at := o.peers.membersAsOf(o.index.applied())
 	if at == 0 { // the membership came from another node
 		return history.Timeline{}, s, nil
 	}
 	s = ms.History
 	maps.DeleteFunc(o.events, func(p Position, _ history.Event) bool { return p.Index <= at })
-	for _, index := range o.log.Internal().Events(at) {
+	for _, index := range o.log.Events(at) {
 		event, eventTerm, err := o.eventAt(index)
 		if err != nil {
 			return t, s, err

@@ -43,6 +43,7 @@ type acceptorEngine interface {
 	Behind() bool
 	Current() bool
 	HasSecret() bool
+	ReplicaReadOnly() (set, refuses bool)
 }
 
 // acceptor owns the listeners. For each new connection it decides whether the client gets a session, is rejected, or
@@ -59,7 +60,6 @@ type acceptor struct {
 	users      *access.Users
 	stop       *stopStages
 	shards     link.Cluster
-	placement  placement
 	loginGate  *wire.Gate // see registry
 	stats      *stats.Server
 	newSession func(conn *connection.Conn, id int64) *session

@@ -37,12 +37,12 @@ func (s *Server) presentAlarms() alarm.List {
 	if !s.IsOpen() {
 		return s.openingAlarms()
 	}
-	status := s.extensions.Internal().BriefStatus()
+	status := s.engine.BriefStatus()
 	return s.alarms(&status)
 }
 
 func (s *Server) openingAlarms() alarm.List {
-	return alarm.OfOpening(s.extensions.Internal().OpeningStall())
+	return alarm.OfOpening(s.engine.OpeningStall())
 }
 
 func (s *Server) logAlarms() {

@@ -65,7 +65,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.watchSettings()
 	s.params = s.newParameters()
 	s.params.Load(cfg.Parameters, s.log)
-	s.extensions.OfferSettings(s.startupValues())
+	s.engine.OfferSettings(s.startupValues())
 	s.sessionEnv.handlers = s.newHandlers(status)
 	s.assembleCallbacks() // last, since the engine may call them at once
 	return s
@@ -74,20 +74,10 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 // assembleState builds the parts that describe the node, its cluster and its clients.
 func (s *Server) assembleState(status nodeinfo.Status) {
 	cfg, engine := &s.cfg, s.engine
-	s.extensions = extensionsOf(engine, noExtensions{
-		deliveries: noReceipts{
-			ctx:      s.ctx,
-			engine:   engine,
-			requests: s.requests,
-		},
-		status: engine.Status,
-		log:    s.log,
-	})
-	s.shards = s.extensions.Shards()
+	s.shards = s.engine.Shards()
 	s.state = &nodeState{
-		engine:     engine,
-		extensions: s.extensions,
-		shards:     s.shards,
+		engine: engine,
+		shards: s.shards,
 	}
 	s.clients = newRegistry(status.NodeID, s.shards.View, s.clock)
 	s.waits = &waitSampler{clients: s.clients, pause: s.pause, clock: s.clock}
@@ -96,8 +86,8 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Password:    cmp.Or(cfg.RequirePass, cfg.Parameters["requirepass"]),
 		File:        cfg.ACLFile,
 		FileMissing: cfg.ACLFileMissing,
-		Text:        cfg.Internal.Users,
-		Reload:      cfg.Internal.ReloadUsers,
+		Text:        cfg.Users,
+		Reload:      cfg.ReloadUsers,
 		Logger:      s.log,
 		HasJoined:   s.state.hasJoined,
 		Loading:     s.state.isLoading,
@@ -111,12 +101,12 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 	counters := &stats.Server{}
 	s.resources = newResources(cfg, counters, s.log)
 	s.recorder = recorder.New(counters, s.entries, &s.resources.Limits, s.settings)
-	s.recorder.Stalls = s.extensions.Internal().Stalls
+	s.recorder.Stalls = s.engine.Stalls
 	s.recorder.Audit.Logger = cfg.Logger.Named("audit")
 	s.users.Denials.Audit = &s.recorder.Audit
 	s.users.Denials.Users = s.users.Current
 	s.cursors = cursors.New(s.resources.Limits.Budget)
-	s.broker = broker.New(status.NodeID, engine.Broadcast, s.extensions.Deliveries(), &s.modes.Sentinel)
+	s.broker = broker.New(status.NodeID, engine.Broadcast, s.engine.Deliveries(), &s.modes.Sentinel)
 	s.contention = newContention(engine.Broadcast, s.isLeading)
 	s.tracking = tracking.New(engine.Staleness, s.clients.trackingClient)
 	s.topology = topology.New(topology.Config{
@@ -132,7 +122,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Broadcast:    engine.Broadcast,
 		Draining:     s.stop.isDraining,
 		KeepsClients: s.keepsClients,
-		Unreached:    func() []uint64 { return s.extensions.Internal().BriefStatus().Unreached },
+		Unreached:    func() []uint64 { return s.engine.BriefStatus().Unreached },
 	}, engine)
 	s.source = source.New(source.Config{
 		Network:      cfg.env().Network,
@@ -149,8 +139,8 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 	s.replicas = &replicas.Feed{
 		Context:      s.ctx,
 		Engine:       s.selfEngine(),
-		Durable:      s.extensions.Internal().Durable,
-		BlockBytes:   cfg.Internal.Sizes.BacklogBlock,
+		Durable:      s.engine.Durable,
+		BlockBytes:   cfg.Sizes.BacklogBlock,
 		Settings:     s.settings,
 		DefaultLimit: s.resources.Limits.Budget.Size(),
 	}
@@ -171,8 +161,6 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 
 		mayRestrict: s.mayRestrict,
 	}
-	_, unwrapped := s.engine.(redoubt.Engine)
-	_, measures := s.engine.(internals)
 	s.execution = &execute.Config{
 		Engine:   s.requests,
 		Table:    s.table,
@@ -182,8 +170,6 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		Budget:   s.resources.Limits.Budget,
 		Failures: failures,
 		Clock:    s.clock.nanoseconds,
-		Encodes:  unwrapped,
-		Measures: measures,
 		Settings: s.settings,
 
 		IsParameter: func(name string) bool { return s.params.Has(name) },
@@ -288,7 +274,6 @@ func (s *Server) assembleConnections() {
 		joiningGate:    wire.NewGate(joiningMax),
 		reserve:        newReserve(&s.cfg),
 		loginGate:      s.clients.loginGate,
-		placement:      s.extensions,
 		loginTimeout:   loginTimeout,
 		loadingTimeout: loadingTimeout,
 		handbacks: &handback.Node{

@@ -98,9 +98,6 @@ func startWrappedNode(t *testing.T, wrap func(server.Engine) server.Engine) *sma
 		Logger:           zap.New(core),
 	},
 		node.Table(), n.engine)
-	if wrap == nil {
-		n.LetEngineEncode()
-	}
 	go func() { _ = n.Serve(ln) }()
 	t.Cleanup(func() {
 		_ = n.Close()

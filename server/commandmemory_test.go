@@ -58,20 +58,16 @@ func (e keepingEngine) Do(req *fsm.Request) error {
 func TestWhichArgumentsAreReused(t *testing.T) {
 	const uncertain = "-UNCERTAIN outcome unknown: the write may or may not take effect\r\n"
 	for _, test := range []struct {
-		key, reply     string
-		direct, reused bool
+		key, reply string
+		reused     bool
 	}{
-		{key: "plain", reply: "+OK\r\n", direct: true, reused: true},
-		{key: "uncertain", reply: uncertain, direct: true},
-		{key: "wrapped", reply: "+OK\r\n"},
+		{key: "plain", reply: "+OK\r\n", reused: true},
+		{key: "uncertain", reply: uncertain},
 	} {
 		values := make(chan []byte, 2)
 		n := startWrappedNode(t, func(e server.Engine) server.Engine {
 			return keepingEngine{Engine: e, values: values}
 		})
-		if test.direct {
-			n.LetEngineEncode()
-		}
 		conn, value := n.dial(), strings.Repeat("v", 5000)
 		n.exchange(conn, call("SET", test.key, value), test.reply)
 		n.exchange(conn, call("PING"), "+PONG\r\n")

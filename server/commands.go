@@ -31,7 +31,7 @@ import (
 // handlers may use.
 func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerClient] {
 	cfg := &s.cfg
-	cluster := s.extensions.Shards()
+	cluster := s.engine.Shards()
 	others := otherClients{registry: s.clients}
 	peers := commands.Peers{
 		Engine:  s.engine,
@@ -173,7 +173,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 	})
 	wait.Register(h, &wait.Family{
 		WaitReplicas: s.engine.WaitReplicas,
-		Synced:       s.extensions.Synced,
+		Synced:       s.engine.Synced,
 	})
 	registerTransactions(h)
 	for _, e := range s.entries.All() {

@@ -61,7 +61,7 @@ func TestOnlyMissesDisconnect(t *testing.T) {
 	cache.call("SUBSCRIBE", "__redis__:invalidate")
 	s.engine.broadcastHandler.Lost(2)
 	subscriber.call("PING")
-	handler := s.engine.broadcastHandler.(nodeinfo.MissHandler)
+	handler := s.engine.broadcastHandler
 	handler.Missed(2)
 	subscriber.wantClosed()
 	cache.call("PING")

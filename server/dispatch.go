@@ -117,10 +117,9 @@ func (s *session) runRequest() int {
 }
 
 // lendArguments marks the request as not retaining its arguments after it succeeds, so that their memory can be reused.
-// Only the built-in engine guarantees this; an application's wrapper might keep them.
 func (s *session) lendArguments() {
 	p := s.work
-	p.Request.Internal.Borrowed = p.memory.inUse() && s.exec.Config.Encodes && s.Backends.IsDirect() &&
+	p.Request.Borrowed = p.memory.inUse() && s.Backends.IsDirect() &&
 		p.Interleave == nil && !slices.ContainsFunc(p.Calls, func(c recorder.Call) bool { return !c.Entry.Borrows })
 }
 
@@ -129,7 +128,7 @@ func (s *session) lendArguments() {
 func (s *session) endRequest(err error) int {
 	s.misplaced = s.misplaced || errors.Is(err, nodeinfo.ErrBehind) ||
 		errors.Is(err, nodeinfo.ErrUncertain) && s.engine.Behind()
-	if err == nil && s.work.Request.Internal.Borrowed && s.Backends.WasDirect() {
+	if err == nil && s.work.Request.Borrowed && s.Backends.WasDirect() {
 		s.work.memory.returned += len(s.work.Calls)
 	}
 	n := len(s.work.Calls)

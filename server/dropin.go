@@ -14,14 +14,8 @@ import (
 	"redoubt/server/internal/params"
 )
 
-// Internal holds the Server methods reserved for the redoubt binary. It is not part of the supported API.
-type Internal struct{ s *Server }
-
-// Internal is not part of the supported API.
-func (s *Server) Internal() Internal { return Internal{s} }
-
 // saver returns nil unless the process runs as redis-server.
-func (s *Server) saver() *saving.Saver { return s.cfg.Internal.Saver }
+func (s *Server) saver() *saving.Saver { return s.cfg.Saver }
 
 // saverParameters returns the parameters in which a node that runs as redis-server describes Redis's files.
 func saverParameters(saver *saving.Saver) []params.Parameter {
@@ -76,10 +70,10 @@ func (s *Server) startupValues() startup.Values {
 
 // ApplyConfig replaces the users and cluster-wide settings of a single node by the configured ones, as a restart of
 // Redis does. It must be called after the node has loaded its data, and before any client is served.
-func (i Internal) ApplyConfig() error {
+func (s *Server) ApplyConfig() error {
 	for {
 		// The replay of a long log may outlast the timeout of a request.
-		if err := i.s.applyConfig(); !errors.Is(err, nodeinfo.ErrNoLeader) && !errors.Is(err, nodeinfo.ErrUncertain) {
+		if err := s.applyConfig(); !errors.Is(err, nodeinfo.ErrNoLeader) && !errors.Is(err, nodeinfo.ErrUncertain) {
 			return err
 		}
 	}

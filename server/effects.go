@@ -44,7 +44,7 @@ func (e *effects) Applied(done *fsm.Effects) {
 		}
 	}
 	if len(done.Messages) > 0 {
-		e.broker.Feed.Seal(e.settings().Internal.LastMessage)
+		e.broker.Feed.Seal(e.settings().LastMessage)
 	}
 	if done.Left != nil {
 		e.broker.Local.EndShardChannels(func(channel string) bool { return done.Left.Has(fsm.Slot([]byte(channel))) })
@@ -52,7 +52,7 @@ func (e *effects) Applied(done *fsm.Effects) {
 	if done.Users != nil {
 		e.users.Applied(done.Users, done.UsersBy)
 	}
-	if segment := &done.Internal.Replicated; segment.Index != 0 {
+	if segment := &done.Replicated; segment.Index != 0 {
 		e.replicas.Append(segment)
 	}
 	e.queues.Applied(done)
@@ -117,16 +117,11 @@ func (b *broadcasts) HeardNumbered(from, run, first uint64, messages [][]byte) {
 	b.broker.Feed.Passed(from, stamp)
 }
 
-// HasSubscribers tells a learner whether publishers must keep waiting for it.
+// HasSubscribers is part of nodeinfo.BroadcastHandler.
 func (b *broadcasts) HasSubscribers() bool { return b.broker.NeedsBroadcasts() }
 
 // Lost is part of nodeinfo.BroadcastHandler.
-func (b *broadcasts) Lost(from uint64) {
-	b.queues.Lost(from)
-	if _, unconfirmed := b.broker.Deliveries.(noReceipts); unconfirmed {
-		b.Missed(from)
-	}
-}
+func (b *broadcasts) Lost(from uint64) { b.queues.Lost(from) }
 
-// Missed is part of nodeinfo.MissHandler.
+// Missed is part of nodeinfo.BroadcastHandler.
 func (b *broadcasts) Missed(from uint64) { b.clients.disconnectSubscribers(from, b.log) }

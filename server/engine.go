@@ -6,11 +6,16 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard/link"
+	"redoubt/raftnode/transport"
 )
 
-// Engine is the replicated store behind the server.
+// Engine is the replicated store behind the server: the result of redoubt.Node.Engine. Releases may add methods, so a
+// wrapper must embed it. A request's arguments are only valid until it is answered.
 type Engine interface {
 	// Do executes the calls in order and fills in the replies. If any call writes, the whole request becomes one log
 	// entry, unless it changes nothing. Otherwise it is a linearizable read, or a local read if the request or the
@@ -27,17 +32,32 @@ type Engine interface {
 	//     return. After ready(nil), call TryRead again with passed set; after an error, pass the request to Do.
 	TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress
 	BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress
-	// Awaited is never called.
-	//
-	// Deprecated: An implementation should return 0.
-	Awaited() int
+	// AwaitVersions waits for an imminent increase of the cluster version, as after bootstrap or at the end of an
+	// upgrade. It returns only those errors of Do that mean nothing was executed.
+	AwaitVersions(ctx context.Context) error
 	// Observe registers an observer for the entries that this node applies from now on.
 	Observe(o fsm.Observer)
 	// Broadcast sends a message to all other nodes, which get it at most once and in order. It must not block.
 	Broadcast(message []byte)
 	// Listen registers the handler for other nodes' broadcasts.
 	Listen(h nodeinfo.BroadcastHandler)
+	// Deliveries confirms that the other nodes have received published messages.
+	Deliveries() nodeinfo.Deliveries
+	// Shards returns the link to the other shards. It may be used before Opened.
+	Shards() link.Cluster
 	Status() nodeinfo.Status
+	// BriefStatus is cheap enough to poll. It omits state machine statistics and replication progress.
+	BriefStatus() nodeinfo.Status
+	// Stalls reports what delayed the node during a wait that has just ended.
+	Stalls(wait time.Duration) phase.Times
+	// OpeningStall returns the node's id, and how long disk writes have been stalled while it opens its data.
+	OpeningStall() (id uint64, stalled time.Duration)
+	// RecentLoad reports the costliest calls and their clients.
+	RecentLoad() load.Report
+	// HasJoined reports whether the node has joined a cluster of other nodes.
+	HasJoined() bool
+	// OfferSettings gives the node the configured values of cluster-wide settings and users.
+	OfferSettings(values map[string]string)
 	// Memory returns the size of the data set and its limit. It must not block.
 	Memory() fsm.Memory
 	// Settings returns the settings of the cluster. It must not block.
@@ -78,6 +98,13 @@ type Engine interface {
 	TimeOfDay() time.Time
 	// SetMaxStaleness limits the staleness of local reads; 0 means no limit.
 	SetMaxStaleness(limit time.Duration)
+	// ReplicaReadOnly returns the setting replica-read-only, and whether the node rejects writes because of it. It must
+	// not block.
+	ReplicaReadOnly() (set, refuses bool)
+	SetReplicaReadOnly(on bool)
+	SetLeaderPriority(priority uint32)
+	PeerTLS() transport.TLSMode
+	SetPeerTLS(mode transport.TLSMode)
 	// Time registers a function that receives the durations of the node's background work. note does not block.
 	Time(note func(event nodeinfo.Event, took time.Duration))
 	// HasSecret reports whether joining nodes must prove that they know a cluster secret: see command.ProvesSecret.
@@ -89,4 +116,9 @@ type Engine interface {
 	// WaitReplicas waits until n other nodes have persisted all writes acknowledged so far. It returns how many have,
 	// even if ctx is done first.
 	WaitReplicas(ctx context.Context, n int) (int, error)
+	// Synced returns a function that reports whether this node has persisted all writes that it acknowledged before
+	// Synced was called. WaitReplicas also waits for that.
+	Synced() func() bool
+	// Durable returns the index of the last applied entry that a majority has synced.
+	Durable() uint64
 }

@@ -11,7 +11,4 @@ func init() {
 	}
 }
 
-// LetEngineEncode treats a wrapped engine like that of a node. It must be called before a client connects.
-func (s *Server) LetEngineEncode() { s.execution.Encodes = true }
-
 func (s *Server) blockedClients() int64 { return s.recorder.Stats.Load(metric.BlockedClients) }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -27,6 +28,8 @@ import (
 
 // fakeEngine is an engine on a map. It knows a few commands and can be made to fail.
 type fakeEngine struct {
+	waitingEngine // for the methods that do nothing
+
 	mu               sync.RWMutex
 	dbs              [fsm.Databases]map[string][]byte
 	requests         [][]fsm.Call // all requests, if record is set
@@ -237,9 +240,12 @@ func (e *fakeEngine) Status() nodeinfo.Status {
 	return e.status
 }
 
-func (e *fakeEngine) Observe(o fsm.Observer) { e.observer = o }
+func (e *fakeEngine) BriefStatus() nodeinfo.Status        { return e.Status() }
+func (e *fakeEngine) AwaitVersions(context.Context) error { return nil }
+func (e *fakeEngine) Durable() uint64                     { return math.MaxUint64 }
+func (e *fakeEngine) Deliveries() nodeinfo.Deliveries     { return &fakeDeliveries{} }
 
-func (e *fakeEngine) Awaited() int { return 0 }
+func (e *fakeEngine) Observe(o fsm.Observer) { e.observer = o }
 
 func (e *fakeEngine) Staleness() time.Duration { return time.Duration(e.staleness.Load()) }
 

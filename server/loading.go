@@ -29,13 +29,15 @@ type stateEngine interface {
 	Loading() bool
 	Version() uint32
 	Settings() fsm.Settings
+	HasJoined() bool
+	AwaitVersions(ctx context.Context) error
+	ReplicaReadOnly() (set, refuses bool)
 }
 
 // nodeState tracks the node's startup progress and the cluster version.
 type nodeState struct {
-	engine     stateEngine
-	startup    command.Desk // nil unless the node waits to start
-	extensions extensions
+	engine  stateEngine
+	startup command.Desk // nil unless the node waits to start
 	// loadUsers adopts the users of the node once its data is open. Only the first call has an effect.
 	loadUsers func()
 	started   atomic.Bool // hasStarted has returned true
@@ -78,10 +80,10 @@ func (n *nodeState) hasJoined() bool {
 	if joining, v := n.shards.Joining(), n.shards.View(); joining || v != nil && v.Self != shard.Home {
 		return true
 	}
-	return n.extensions.IsGuest()
+	return n.engine.HasJoined()
 }
 
-func (n *nodeState) awaitVersions(ctx context.Context) error { return n.extensions.AwaitVersions(ctx) }
+func (n *nodeState) awaitVersions(ctx context.Context) error { return n.engine.AwaitVersions(ctx) }
 
 // reaches reports whether the cluster is at a version. It waits if the version is about to be raised.
 func (n *nodeState) reaches(ctx context.Context, version uint32) bool {
@@ -131,7 +133,7 @@ func (n *nodeState) refusesWrite(spec *command.Spec, args [][]byte) bool {
 	if spec.Flags&command.Write == 0 {
 		return false
 	}
-	_, refuses := n.extensions.ReplicaReadOnly()
+	_, refuses := n.engine.ReplicaReadOnly()
 	return refuses && spec.MayWrite(args)
 }
 

@@ -15,21 +15,11 @@ import (
 
 // unopenedEngine is the engine of a node that opens its data. A method that Engine does not allow then panics.
 type unopenedEngine struct {
-	Engine // nil
-	fake   *fakeEngine
+	waitingEngine
+	fake *fakeEngine
 }
 
-func (unopenedEngine) Status() nodeinfo.Status                         { return nodeinfo.Status{} }
-func (unopenedEngine) Users() *fsm.Users                               { return fsm.NewUsers(0) }
-func (unopenedEngine) Opened() <-chan struct{}                         { return nil }
-func (unopenedEngine) Started() <-chan struct{}                        { return nil }
-func (unopenedEngine) Behind() bool                                    { return false }
-func (unopenedEngine) Staleness() time.Duration                        { return -1 }
-func (unopenedEngine) CanRelay() bool                                  { return false }
-func (unopenedEngine) Observe(fsm.Observer)                            {}
-func (unopenedEngine) Listen(nodeinfo.BroadcastHandler)                {}
-func (unopenedEngine) Time(func(nodeinfo.Event, time.Duration))        {}
-func (unopenedEngine) SetRelayed(func(uint64, []byte, net.Conn) error) {}
+func (unopenedEngine) Behind() bool { return false }
 
 func (e unopenedEngine) Relay(to uint64, about []byte, secret bool) (func(net.Conn), error) {
 	return e.fake.Relay(to, about, secret)

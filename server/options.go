@@ -94,12 +94,8 @@ type Config struct {
 	// Shutdown is called by SHUTDOWN, in a goroutine of its own. It should stop the process.
 	Shutdown func()
 
-	// Internal holds the options that only the redoubt binary sets. It is not part of the API.
-	Internal internalOptions
-}
+	// The remaining fields are reserved for the redoubt binary.
 
-// internalOptions are the settings of a server that are not public API.
-type internalOptions struct {
 	// Env is the operating system that the server runs on. The default is osenv.System.
 	Env *osenv.Env
 	// Sizes is zero except in tests.
@@ -112,7 +108,7 @@ type internalOptions struct {
 	// PlaintextRefusal, if set, is why peer-tls must remain require.
 	PlaintextRefusal error
 
-	// The remaining fields are set if the process runs as redis-server. Saver writes Redis's files. Users has the
+	// These fields are set if the process runs as redis-server. Saver writes Redis's files. Users has the
 	// configured users in the syntax of an ACL file, and ReloadUsers reads them again.
 	Saver       *saving.Saver
 	Users       string
@@ -121,7 +117,7 @@ type internalOptions struct {
 
 const sentinelMasterDefault = "mymaster"
 
-func (cfg *Config) env() *osenv.Env { return cmp.Or(cfg.Internal.Env, osenv.System) }
+func (cfg *Config) env() *osenv.Env { return cmp.Or(cfg.Env, osenv.System) }
 
 // withDefaults replaces zero values by the defaults.
 func (cfg Config) withDefaults() Config {

@@ -10,19 +10,19 @@ import (
 )
 
 // Summarize returns the part of this node's report that status pages join with those of the other nodes.
-func (i Internal) Summarize(r *Report) overview.Report {
+func (s *Server) Summarize(r *Report) overview.Report {
 	return overview.Report{
 		Node:   r.Status.NodeID,
-		Run:    i.s.clock.started.UnixNano(),
+		Run:    s.clock.started.UnixNano(),
 		Uptime: r.Uptime,
-		Alarms: r.Internal.Alarms,
-		Load:   r.Internal.Load,
+		Alarms: r.Alarms,
+		Load:   r.Load,
 	}
 }
 
 // AskReport returns the result of Summarize on another node. It blocks while that node is unresponsive.
-func (i Internal) AskReport(node uint64) (r overview.Report, err error) {
-	err = relay.AskReport(i.s.engine, node, &r)
+func (s *Server) AskReport(node uint64) (r overview.Report, err error) {
+	err = relay.AskReport(s.engine, node, &r)
 	return r, err
 }
 
@@ -30,19 +30,19 @@ func (i Internal) AskReport(node uint64) (r overview.Report, err error) {
 func (s *Server) sendReport(conn net.Conn) {
 	r := s.Report()
 	_ = conn.SetWriteDeadline(time.Now().Add(lastReplyTimeout))
-	_ = json.NewEncoder(conn).Encode(s.Internal().Summarize(&r)) // the asker notices a failure
+	_ = json.NewEncoder(conn).Encode(s.Summarize(&r)) // the asker notices a failure
 	_ = conn.Close()
 }
 
 // TakeLatencies returns the p99 latencies since its last call: of ordinary calls, and of those that waited in the queue
 // for costly calls.
-func (i Internal) TakeLatencies() (ordinary, queued time.Duration) {
-	return i.s.recorder.Ordinary.TakeQuantile(.99), i.s.recorder.Queued.TakeQuantile(.99)
+func (s *Server) TakeLatencies() (ordinary, queued time.Duration) {
+	return s.recorder.Ordinary.TakeQuantile(.99), s.recorder.Queued.TakeQuantile(.99)
 }
 
 // ErrorReplies returns the number of error replies since startup or CONFIG RESETSTAT.
-func (i Internal) ErrorReplies() (sum uint64) {
-	for _, n := range i.s.recorder.Stats.Errors() {
+func (s *Server) ErrorReplies() (sum uint64) {
+	for _, n := range s.recorder.Stats.Errors() {
 		sum += uint64(n)
 	}
 	return sum

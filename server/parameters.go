@@ -14,7 +14,6 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"redoubt"
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
@@ -22,6 +21,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/shard/admin"
+	"redoubt/raftnode/transport"
 	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/memory/budget"
 	"redoubt/server/internal/monitoring/recorder"
@@ -84,7 +84,7 @@ func (s *Server) newParameters() *params.Table {
 		members = func() []nodeinfo.Member { return s.engine.Status().Members }
 	}
 	replicated := func() fsm.Settings { return s.engine.Settings() }
-	shards := admin.Operator{Cluster: s.extensions.Shards()}
+	shards := admin.Operator{Cluster: s.engine.Shards()}
 	declared := params.Declared(s.settings, replicated, map[*dynamic.Setting]params.Parameter{
 		dynamic.MaxClients.Setting:         {Check: maxClientsCheck(s.cfg.ClientsPossible)},
 		dynamic.LatencyPercentiles.Setting: {Check: recorder.CheckPercentiles},
@@ -106,7 +106,7 @@ func (s *Server) newParameters() *params.Table {
 		},
 		dynamic.LeaderPriority: {
 			Get:   func() string { return fmt.Sprint(s.engine.Status().LeaderPriority) },
-			Apply: func(v string) { s.extensions.SetLeaderPriority(uint32(params.MustInt(v))) },
+			Apply: func(v string) { s.engine.SetLeaderPriority(uint32(params.MustInt(v))) },
 		},
 		dynamic.Sharding: {
 			Get: func() string { return params.YesNo(shards.Cluster.View() != nil) },
@@ -220,7 +220,7 @@ var errVoterReadOnly = errors.New(
 
 // readOnlyParameter connects replica-read-only to the engine.
 func (s *Server) readOnlyParameter() params.Parameter {
-	engine := s.extensions
+	engine := s.engine
 	// A voter accepts writes regardless of this setting. That only matches Redis if the voter is always the master.
 	mayFollow := func() bool {
 		if s.engine == nil {
@@ -272,20 +272,20 @@ var errPeerTLSRestart = errors.New("turning TLS between nodes on or off takes a 
 
 // peerTLSParameter connects peer-tls to the engine.
 func (s *Server) peerTLSParameter() params.Parameter {
-	current := s.extensions.PeerTLS
+	current := s.engine.PeerTLS
 	return params.Parameter{
 		Get: func() string { return string(current()) },
 		Check: func(value string) (string, error) {
 			mode, err := params.OneOf(dynamic.PeerTLS.Choices...)(value)
-			if err == nil && (redoubt.PeerTLS(mode) == redoubt.TLSOff) != (current() == redoubt.TLSOff) {
+			if err == nil && (transport.TLSMode(mode) == transport.TLSOff) != (current() == transport.TLSOff) {
 				return "", errPeerTLSRestart
 			}
-			if err == nil && redoubt.PeerTLS(mode) != redoubt.TLSRequire {
-				err = s.cfg.Internal.PlaintextRefusal
+			if err == nil && transport.TLSMode(mode) != transport.TLSRequire {
+				err = s.cfg.PlaintextRefusal
 			}
 			return mode, err
 		},
-		Apply: func(value string) { s.extensions.SetPeerTLS(redoubt.PeerTLS(value)) },
+		Apply: func(value string) { s.engine.SetPeerTLS(transport.TLSMode(value)) },
 	}
 }
 
@@ -293,7 +293,7 @@ func (s *Server) peerTLSParameter() params.Parameter {
 // applied.
 var detachedParameters = sync.OnceValue(func() *params.Table {
 	s := &Server{
-		extensions: noExtensions{}, source: &source.Source{}, replicas: &replicas.Feed{}, modes: &emulation.Modes{},
+		engine: waitingEngine{}, source: &source.Source{}, replicas: &replicas.Feed{}, modes: &emulation.Modes{},
 	}
 	s.resources = newResources(&s.cfg, nil, zap.NewNop())
 	return s.newParameters()

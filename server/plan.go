@@ -92,10 +92,9 @@ func (s *session) planTransaction(calls []redcon.Command) bool {
 	return false
 }
 
-// mayMix reports whether a request may contain more than single keyspace calls. An application's engine may know
-// nothing of units.
+// mayMix reports whether a request may contain more than single keyspace calls.
 func (s *session) mayMix() bool {
-	return s.exec.Config.Encodes && !s.early && s.engine.Version() >= gate.Bounds
+	return !s.early && s.engine.Version() >= gate.Bounds
 }
 
 func (s *session) runsAlone(e *commands.Entry, args [][]byte) bool {
@@ -292,7 +291,7 @@ func (p *planner) addTransaction(queued []execute.Queued) bool {
 	}
 	plan.transactions[len(plan.transactions)-1].end = len(seg.Calls)
 	for i := range seg.Request.Calls[first:] {
-		seg.Request.Calls[first+i].Internal.Unit = unit.At(i)
+		seg.Request.Calls[first+i].Unit = unit.At(i)
 	}
 	p.addStep(exec, execArgs)
 	p.writes = p.writes || writes

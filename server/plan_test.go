@@ -10,17 +10,13 @@ import (
 	"redoubt/internal/command"
 )
 
-// startPlanning starts a server whose engine fails all requests with err, and counts as a node's own if builtIn is set.
-func startPlanning(t *testing.T, builtIn bool, err error) *testServer {
-	s := startNode(t, 1, Config{}, func(e *fakeEngine) {
+// startPlanning starts a server whose engine fails all requests with err.
+func startPlanning(t *testing.T, err error) *testServer {
+	return startNode(t, 1, Config{}, func(e *fakeEngine) {
 		e.status.Version = gate.Units
 		e.record = true
 		e.err = err
 	})
-	if builtIn {
-		s.LetEngineEncode()
-	}
-	return s
 }
 
 func pipelineOf(calls string) (text string) {
@@ -57,7 +53,7 @@ func TestFailedRequestAnswersItsSteps(t *testing.T) {
 		{nodeinfo.ErrUncertain, uncertain, uncertain},
 		{nodeinfo.Refusal{Reply: command.OutOfMemory}, "-" + oom, "-EXECABORT Transaction discarded because of: " + oom},
 	} {
-		s := startPlanning(t, true, test.err)
+		s := startPlanning(t, test.err)
 		c := s.dial(t)
 		c.send(pipelineOf("MULTI;SET a 1;PING;EXEC;MULTI;EXEC;SELECT 1;SET b 1;ECHO e;MULTI;SET c 1;PING;EXEC"))
 		exec := "+OK\r\n" + queuedLine + queuedLine + test.exec
@@ -70,22 +66,12 @@ func TestFailedRequestAnswersItsSteps(t *testing.T) {
 }
 
 func TestMessagesOfRefusedRequestAreBroadcast(t *testing.T) {
-	s := startPlanning(t, true, nodeinfo.Refusal{Reply: command.NoRoom})
+	s := startPlanning(t, nodeinfo.Refusal{Reply: command.NoRoom})
 	c := s.dial(t)
 	c.send(pipelineOf("SET a 1;PUBLISH news 1;SELECT 1;SET a 1;PUBLISH news 2"))
 	refusal := "-" + command.NoRoom.Text + "\r\n"
 	c.want(refusal + ":0\r\n+OK\r\n" + refusal + ":0\r\n")
 	if got := s.writeRequests(); !slices.EqualFunc(got, [][]int{{0, 0, 1, 0}, {1}}, slices.Equal) {
 		t.Errorf("the requests were in the databases %v", got)
-	}
-}
-
-func TestWrappedEngineGetsEachTransactionAlone(t *testing.T) {
-	s := startPlanning(t, false, nil)
-	c := s.dial(t)
-	c.send(strings.Repeat(pipelineOf("MULTI;SET a 1;EXEC"), 3))
-	c.want(strings.Repeat("+OK\r\n"+queuedLine+"*1\r\n+OK\r\n", 3))
-	if got := s.writeRequests(); len(got) != 3 {
-		t.Errorf("the engine got %d requests", len(got))
 	}
 }

@@ -3,13 +3,8 @@ package server_test
 import (
 	"bufio"
 	"io"
-	"slices"
 	"strings"
 	"testing"
-
-	"redoubt/fsm"
-	"redoubt/internal/cluster/nodeinfo"
-	"redoubt/server"
 )
 
 // The engine encodes the elements of a read before the handlers of its transaction have run.
@@ -37,25 +32,4 @@ func TestLongRepliesBetweenShortOnes(t *testing.T) {
 	requests := call("GET", "k") + call(strings.Fields("MGET"+strings.Repeat(" k none", 1000))...) + call("PING")
 	replies := bulk(value) + "*2000\r\n" + strings.Repeat(bulk(value)+"$-1\r\n", 1000) + "+PONG\r\n"
 	n.exchangeAll(4, strings.Repeat(requests, 5), strings.Repeat(replies, 5))
-}
-
-// reversingEngine reverses the elements of the replies to MGET.
-type reversingEngine struct{ server.Engine }
-
-func (reversingEngine) TryRead(*fsm.Request, bool, func(error)) nodeinfo.Progress {
-	return nodeinfo.MustWait
-}
-
-func (e reversingEngine) Do(req *fsm.Request) error {
-	err := e.Engine.Do(req)
-	if err == nil && string(req.Calls[0].Args[0]) == "MGET" {
-		slices.Reverse(req.Replies[0].Elems)
-	}
-	return err
-}
-
-func TestWrappedEngineSeesElements(t *testing.T) {
-	n := startWrappedNode(t, func(e server.Engine) server.Engine { return reversingEngine{e} })
-	n.exchange(n.dial(), call("MSET", "a", "1", "b", "2"), "+OK\r\n")
-	n.exchange(n.dial(), call("MGET", "a", "b"), "*2\r\n"+bulk("2")+bulk("1"))
 }

@@ -153,7 +153,7 @@ func (a *acceptor) await(done <-chan struct{}, timeout time.Duration) bool {
 // relay relays a client to another node until it is handed back or disconnects. It returns false if no node accepts it.
 func (a *acceptor) relay(client arrival) bool {
 	knowsRole := a.state.isOpen()
-	if set, refuses := a.placement.ReplicaReadOnly(); (refuses || set && !knowsRole) && !client.sentinel {
+	if set, refuses := a.engine.ReplicaReadOnly(); (refuses || set && !knowsRole) && !client.sentinel {
 		return false // the other node would take the client's writes
 	}
 	conn := client.Conn

@@ -262,13 +262,13 @@ func TestRelayBetweenLockedAndOpenNodes(t *testing.T) {
 }
 
 // readOnlyVoter is a voter with replica-read-only yes, as in most settings files of Redis.
-type readOnlyVoter struct{ noExtensions }
+type readOnlyVoter struct{ Engine }
 
 func (readOnlyVoter) ReplicaReadOnly() (set, refuses bool) { return true, false }
 
 func TestVoterRelaysDespiteReplicaReadOnly(t *testing.T) {
 	behind, current := startServer(t, Config{}), startServer(t, Config{})
-	behind.state.extensions = readOnlyVoter{}
+	behind.state.engine = readOnlyVoter{behind.engine}
 	behind.relayTo(t, current)
 	behind.engine.behind.Store(true)
 	if got := behind.dial(t).call("SET", "k", "v"); got != "+OK\r\n" {

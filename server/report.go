@@ -42,11 +42,8 @@ type Report struct {
 	DataBytes    int64 // of the data set
 	ProcessBytes int64 // of memory that the process holds
 
-	// Internal is not part of the API.
-	Internal struct {
-		Alarms alarm.List
-		Load   load.Report
-	}
+	Alarms alarm.List
+	Load   load.Report
 }
 
 // Report returns the current report. It does not wait for other nodes. Before the node has opened its data, the report
@@ -54,7 +51,7 @@ type Report struct {
 func (s *Server) Report() Report {
 	if !s.IsOpen() {
 		r := Report{Staleness: -1, MembersAge: -1, Version: s.cfg.Version, Uptime: s.clock.now()}
-		r.Internal.Alarms = s.openingAlarms()
+		r.Alarms = s.openingAlarms()
 		return r
 	}
 	r := Report{
@@ -73,8 +70,8 @@ func (s *Server) Report() Report {
 		DataBytes:    s.engine.Memory().DataBytes,
 		ProcessBytes: stats.ReadMemory().Resident,
 	}
-	r.Internal.Alarms = s.alarms(&r.Status)
-	r.Internal.Load = s.waits.latest().Load()
+	r.Alarms = s.alarms(&r.Status)
+	r.Load = s.waits.latest().Load()
 	r.Following = s.source.Status()
 	r.CertificateExpiry = s.CertificateExpiry()
 	r.Shards = s.shardSummary()
@@ -126,10 +123,10 @@ func (s *Server) Figures() Figures {
 	f.HasPrograms = err == nil
 	f.Shards = s.shardSummary()
 	if alarms := s.presentAlarms(); len(alarms) > 0 {
-		f.Internal.Alarms = &alarms
+		f.Alarms = &alarms
 	}
 	if s.IsOpen() && s.replicas.State().Target != replication.None {
-		f.Internal.Replication = s.replicas.Status()
+		f.Replication = s.replicas.Status()
 	}
 	return f
 }

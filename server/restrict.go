@@ -23,10 +23,10 @@ var openRules = strings.Fields("on nopass allcommands +@all allkeys ~* allchanne
 
 // mayRestrict returns why clients must not be kept out or limited, or nil.
 func (s *Server) mayRestrict() error {
-	if s.cfg.Internal.BeforeRestrict == nil {
+	if s.cfg.BeforeRestrict == nil {
 		return nil
 	}
-	return s.cfg.Internal.BeforeRestrict()
+	return s.cfg.BeforeRestrict()
 }
 
 // restricting extends the check of a parameter for which any value but open restricts clients.
@@ -78,6 +78,6 @@ func (s *Server) checkStoredRestriction() {
 		return
 	}
 	if err := s.mayRestrict(); err != nil {
-		s.cfg.Internal.Stop(fmt.Errorf("the cluster restricts its default user, but %w", err))
+		s.cfg.Stop(fmt.Errorf("the cluster restricts its default user, but %w", err))
 	}
 }

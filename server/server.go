@@ -40,14 +40,13 @@ import (
 // Server serves Redis clients from an Engine. It builds, starts and stops its components, none of which refers back to
 // it.
 type Server struct {
-	cfg        Config
-	engine     Engine
-	extensions extensions
-	requests   *execute.Engine
-	log        *zap.Logger
-	clock      clock
-	ctx        context.Context // done when the server closes
-	cancel     context.CancelFunc
+	cfg      Config
+	engine   Engine
+	requests *execute.Engine
+	log      *zap.Logger
+	clock    clock
+	ctx      context.Context // done when the server closes
+	cancel   context.CancelFunc
 
 	table   *command.Table
 	entries *commands.Table
@@ -127,11 +126,11 @@ func (s *Server) startWhenOpen() {
 	if s.cfg.ResetPassword && s.cfg.RequirePass != "" {
 		go s.resetPassword(s.cfg.RequirePass)
 	}
-	if s.cfg.Internal.BeforeRestrict != nil {
+	if s.cfg.BeforeRestrict != nil {
 		go s.checkStoredRestriction()
 	}
 	go s.sampleThrottling()
-	go s.waits.run(s.ctx, s.extensions.Internal())
+	go s.waits.run(s.ctx, s.engine)
 	go s.home.Run()
 	go s.state.watchRemoval(s.ctx, s.clients, s.log)
 	go s.source.Follower.Run(s.ctx)

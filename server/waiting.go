@@ -7,9 +7,13 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard/link"
+	"redoubt/raftnode/transport"
 	"redoubt/server/internal/admission/protected"
 	"redoubt/server/internal/commands"
 )
@@ -78,8 +82,21 @@ func (waitingEngine) Staleness() time.Duration { return -1 }
 func (waitingEngine) Status() nodeinfo.Status  { return nodeinfo.Status{} }
 func (waitingEngine) View() nodeinfo.View      { return nodeinfo.View{} }
 func (waitingEngine) Users() *fsm.Users        { return fsm.NewUsers(0) }
+func (waitingEngine) Shards() link.Cluster     { return link.Off{} }
+func (waitingEngine) HasJoined() bool          { return false }
 func (e waitingEngine) HasSecret() bool        { return e.startup.HasSecret() }
 
+func (waitingEngine) BriefStatus() nodeinfo.Status          { return nodeinfo.Status{} }
+func (waitingEngine) Deliveries() nodeinfo.Deliveries       { return nil }
+func (waitingEngine) Stalls(time.Duration) phase.Times      { return phase.Times{} }
+func (waitingEngine) OpeningStall() (uint64, time.Duration) { return 0, 0 }
+func (waitingEngine) RecentLoad() load.Report               { return load.Report{} }
+func (waitingEngine) ReplicaReadOnly() (set, refuses bool)  { return false, false }
+func (waitingEngine) PeerTLS() transport.TLSMode            { return transport.TLSOff }
+
+func (waitingEngine) SetReplicaReadOnly(bool)                         {}
+func (waitingEngine) SetLeaderPriority(uint32)                        {}
+func (waitingEngine) SetPeerTLS(transport.TLSMode)                    {}
 func (waitingEngine) Observe(fsm.Observer)                            {}
 func (waitingEngine) Listen(nodeinfo.BroadcastHandler)                {}
 func (waitingEngine) OfferSettings(map[string]string)                 {}

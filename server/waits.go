@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"redoubt"
 	"redoubt/internal/cluster/alarm"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/system/await"
@@ -37,13 +36,13 @@ func (w *waitSampler) latest() alarm.Waits {
 	return alarm.Waits{}
 }
 
-func (w *waitSampler) run(ctx context.Context, node redoubt.Internal) {
+func (w *waitSampler) run(ctx context.Context, node Engine) {
 	for range await.Every(ctx, alarm.SampleInterval) {
 		w.waits.Store(new(w.latest().With(w.sample(node))))
 	}
 }
 
-func (w *waitSampler) sample(node redoubt.Internal) alarm.Sample {
+func (w *waitSampler) sample(node Engine) alarm.Sample {
 	s := alarm.Sample{Load: node.RecentLoad()}
 	now, executing := w.clock.now(), map[execution]time.Duration{}
 	var oldest *session
@@ -79,7 +78,7 @@ func (w *waitSampler) sample(node redoubt.Internal) alarm.Sample {
 }
 
 // phaseOf returns what a session's request has mainly been waiting for.
-func phaseOf(c *session, wait time.Duration, node redoubt.Internal) phase.Phase {
+func phaseOf(c *session, wait time.Duration, node Engine) phase.Phase {
 	if p, noted := c.NotedWait(); noted {
 		return p
 	}

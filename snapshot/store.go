@@ -30,7 +30,7 @@ type Store struct {
 	mu           sync.Mutex
 	latest       ID // zero if there is none
 	held         map[ID]int
-	evicted      bool  // the files of latest are gone: see Internal.Evict
+	evicted      bool  // the files of latest are gone: see Evict
 	evictedBytes int64 // their size
 	making       bool  // the directory tmpName is being written
 }
@@ -163,16 +163,9 @@ func (s *Store) Hold() (id ID, dir string, release func(), ok bool) {
 	return s.latest, s.dir(s.latest), s.keep(s.latest), true
 }
 
-// Internal provides the Store methods reserved for Redoubt's own packages. It may change in any release.
-type Internal struct{ store *Store }
-
-// Internal returns the methods that are not part of the API.
-func (s *Store) Internal() Internal { return Internal{store: s} }
-
 // Evict removes the files of the newest snapshot once it has no readers. Latest and Size still describe it, but Hold
 // fails until the next snapshot.
-func (i Internal) Evict() {
-	s := i.store
+func (s *Store) Evict() {
 	id, _, release, ok := s.Hold()
 	if !ok {
 		return

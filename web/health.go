@@ -71,7 +71,7 @@ func probeLeader(r *server.Report) string {
 }
 
 func probeCommit(r *server.Report) string {
-	switch h := &r.Status.Internal.Health; {
+	switch h := &r.Status.Health; {
 	case h.NoQuorum:
 		return "no majority can store writes"
 	case h.CutOff:
@@ -82,7 +82,7 @@ func probeCommit(r *server.Report) string {
 
 func probeFresh(r *server.Report) string {
 	switch {
-	case r.Status.Internal.Halt != "":
+	case r.Status.Halt != "":
 		return "halted, because acknowledged writes are lost: see redoubt status"
 	case r.Status.RestoreAwaits != "":
 		return "the restored cluster waits for " + r.Status.RestoreAwaits
@@ -95,7 +95,7 @@ func probeFresh(r *server.Report) string {
 }
 
 func isCurrent(r *server.Report) bool {
-	return r.Staleness >= 0 && (r.Staleness <= staleAfter || r.Status.Internal.Health.KeepsPace)
+	return r.Staleness >= 0 && (r.Staleness <= staleAfter || r.Status.Health.KeepsPace)
 }
 
 func probeSpace(r *server.Report) string {

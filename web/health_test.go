@@ -23,7 +23,7 @@ func TestReadinessUnderLoad(t *testing.T) {
 		r := server.Report{Staleness: c.staleness}
 		r.View.Leader = 1
 		r.View.Live = c.live
-		r.Status.Internal.Health.KeepsPace = c.keepsPace
+		r.Status.Health.KeepsPace = c.keepsPace
 		var fails []string
 		for _, p := range readyProbes {
 			if p.check(&r) != "" {

@@ -120,17 +120,17 @@ func (s *Server) record(ctx context.Context) {
 func (s *Server) takeSample(at time.Time, before counters) counters {
 	report := s.report.get()
 	out := newSample(at, newStatus(&report))
-	ordinary, queued := s.node.Internal().TakeLatencies()
+	ordinary, queued := s.node.TakeLatencies()
 	out.P99US = ordinary.Microseconds()
 	out.QueuedP99US = queued.Microseconds()
-	out.OldestUS = report.Internal.Load.Waiting.Microseconds()
-	out.QueuedOldestUS = report.Internal.Load.Queued.Microseconds()
+	out.OldestUS = report.Load.Waiting.Microseconds()
+	out.QueuedOldestUS = report.Load.Queued.Microseconds()
 
 	store := &report.Status.FSM
 	user, system := cpu.Times()
 	now := counters{
 		at:      at,
-		errors:  s.node.Internal().ErrorReplies(),
+		errors:  s.node.ErrorReplies(),
 		hits:    store.KeyHits,
 		misses:  store.KeyMisses,
 		evicted: store.EvictedKeys,

@@ -60,8 +60,8 @@ func TestStatusOfAnIncident(t *testing.T) {
 		r := s.node.Report()
 		call := load.Call{Command: "LREM", Key: "private"}
 		r.Stopping = true
-		r.Internal.Alarms = alarm.List{{Level: alarm.Critical, Detail: "private"}}
-		r.Internal.Load = load.Report{
+		r.Alarms = alarm.List{{Level: alarm.Critical, Detail: "private"}}
+		r.Load = load.Report{
 			Running:    call,
 			RunningFor: time.Second,
 			Shapes:     []load.Shape{{Call: call, Clients: []load.Client{{Name: "private"}}}},

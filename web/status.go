@@ -198,7 +198,7 @@ func (s *Server) updateOverview(tracker *overview.Tracker) overview.Overview {
 			others = append(others, m.ID)
 		}
 	}
-	return tracker.Update(s.node.Internal().Summarize(&r), r.View, others)
+	return tracker.Update(s.node.Summarize(&r), r.View, others)
 }
 
 func sendJSON(w http.ResponseWriter, value any) {
@@ -272,7 +272,7 @@ func newStatus(r *server.Report) status {
 		out.Members = append(out.Members, newMember(&m, r))
 	}
 	for db, n := range st.FSM.DB {
-		if use := st.FSM.Internal.DB[db]; n.Keys > 0 || use.InUse {
+		if use := st.FSM.Use[db]; n.Keys > 0 || use.InUse {
 			out.Keys = append(out.Keys, keyStatus{
 				DB:      db,
 				Keys:    n.Keys,
@@ -294,7 +294,7 @@ func newStatus(r *server.Report) status {
 	out.Following = newFollow(r.Following)
 	out.Archive = newArchive(&st.Archive)
 	out.Sharding = newShards(r.Shards)
-	out.Alarms = r.Internal.Alarms
+	out.Alarms = r.Alarms
 	return out
 }
 

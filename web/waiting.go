@@ -16,7 +16,7 @@ func (s *Server) unavailable(r *http.Request) string {
 	case s.node.IsOpen(), path == livePath, path == readyPath:
 		return ""
 	case s.node.WaitsFor() == "":
-		if alarms := s.node.Report().Internal.Alarms; len(alarms) > 0 {
+		if alarms := s.node.Report().Alarms; len(alarms) > 0 {
 			return errLoading + "; alarm " + string(alarms[0].Name)
 		}
 		return errLoading

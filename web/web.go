@@ -89,7 +89,7 @@ func New(cfg Config, node *server.Server) *Server {
 	s := &Server{cfg: cfg, node: node, log: cfg.Logger.Named("web"), pages: map[string]page{}}
 	s.report.compute = node.Report
 	s.busiest.compute = func() []commandStatus { return newCommands(node.Statistics().Commands) }
-	tracker := &overview.Tracker{Ask: node.Internal().AskReport}
+	tracker := &overview.Tracker{Ask: node.AskReport}
 	s.overview.compute = func() overview.Overview { return s.updateOverview(tracker) }
 	quiet, _ := zap.NewStdLogAt(s.log, zap.DebugLevel) // fails only for unknown levels
 	s.http = &http.Server{

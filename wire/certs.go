@@ -233,3 +233,16 @@ func (c *Certs) verify(state tls.ConnectionState) error {
 	}
 	return nil
 }
+
+// UseForPeers declares that the other side normally has the same CAs. From then on, Reload does not replace a
+// certificate that they trust with one that they reject. One that is untrusted from the start only causes a warning,
+// because each node's file may list just the CAs of the others.
+func (c *Certs) UseForPeers() {
+	declared := c.isPeer.Swap(true)
+	if m := c.current.Load(); !declared && m.untrusted != nil {
+		c.warnUntrusted(m)
+	}
+}
+
+// IsTrusted reports whether the CAs accepted the certificate when it was loaded.
+func (c *Certs) IsTrusted() bool { return c.current.Load().untrusted == nil }

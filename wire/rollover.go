@@ -8,18 +8,18 @@ import "slices"
 
 // WithRollover makes s retain replaced secrets until Forget is called. used is the result of Used in a previous
 // process. It returns s's Secrets, allocating them if they are nil and a former secret must be retained.
-func (s Internal) WithRollover(used []string) *Secrets {
-	if s.Secrets == nil {
+func (s *Secrets) WithRollover(used []string) *Secrets {
+	if s == nil {
 		if !slices.ContainsFunc(used, func(secret string) bool { return secret != noSecret }) {
 			return nil
 		}
-		s.Secrets = fixedSecrets(secrets{none: true})
+		s = fixedSecrets(secrets{none: true})
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rollsOver = true
 	s.current.Store(s.load().after(used))
-	return s.Secrets
+	return s
 }
 
 func fixedSecrets(content secrets) *Secrets {
@@ -49,14 +49,14 @@ func (s secrets) after(used []string) *secrets {
 }
 
 // Used returns the first secret, followed by the former ones.
-func (s Internal) Used() []string {
+func (s *Secrets) Used() []string {
 	now := s.load()
 	return append([]string{now.first()}, now.former...)
 }
 
 // Offers returns the secrets with which a node tries to connect, in order. An element is nil for an attempt without a
 // proof.
-func (s Internal) Offers() []*Secrets {
+func (s *Secrets) Offers() []*Secrets {
 	used := s.Used()
 	offers := make([]*Secrets, len(used))
 	for i, secret := range used {
@@ -68,10 +68,10 @@ func (s Internal) Offers() []*Secrets {
 }
 
 // HasSecret reports whether there is any secret that another node could prove.
-func (s Internal) HasSecret() bool { return len(s.load().provable()) > 0 }
+func (s *Secrets) HasSecret() bool { return len(s.load().provable()) > 0 }
 
 // IsFirst reports whether keys derive from the first secret. keys is nil if no proof was given.
-func (s Internal) IsFirst(keys *Keys) bool {
+func (s *Secrets) IsFirst(keys *Keys) bool {
 	if keys == nil {
 		return s.load().first() == noSecret
 	}
@@ -79,7 +79,7 @@ func (s Internal) IsFirst(keys *Keys) bool {
 }
 
 // Accepts reports whether the proof behind keys would still be accepted. keys is nil if no proof was given.
-func (s Internal) Accepts(keys *Keys) bool {
+func (s *Secrets) Accepts(keys *Keys) bool {
 	if keys == nil {
 		return s.Optional()
 	}
@@ -92,8 +92,8 @@ func (s secrets) provable() []string {
 }
 
 // Forget drops the former secrets and reports whether it did. It does nothing if used no longer matches Used.
-func (s Internal) Forget(used []string) bool {
-	if s.Secrets == nil {
+func (s *Secrets) Forget(used []string) bool {
+	if s == nil {
 		return false
 	}
 	s.mu.Lock()

@@ -96,7 +96,7 @@ func (s *Secrets) take(texts [][]byte) error {
 	defer s.mu.Unlock()
 	var used []string
 	if s.rollsOver {
-		used = s.Internal().Used()
+		used = s.Used()
 	}
 	s.current.Store(now.after(used))
 	return nil

@@ -50,7 +50,7 @@ func TestSecretsAreRead(t *testing.T) {
 	if s := parse(t, "  "+secretA+" \r\n\nnone\n"); !s.Optional() {
 		t.Error("the line none is ignored")
 	}
-	if s := parse(t, "none\n"); !s.Optional() || s.Internal().HasSecret() {
+	if s := parse(t, "none\n"); !s.Optional() || s.HasSecret() {
 		t.Error("none alone counts as a secret")
 	}
 	if parse(t, "//"+secretA+"#").Optional() {
@@ -222,7 +222,7 @@ func TestPeerCertificateMustMatchOwnCA(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.Internal().UseForPeers()
+		c.UseForPeers()
 	}
 	for i, step := range []struct {
 		change    func()

@@ -31,7 +31,7 @@ func (s *Spec) CallOf(db int, args [][]byte) fsm.Call {
 	slow := script || read && s.Flags&Fast == 0
 	takes := s.takes || s.records
 	call := fsm.Call{DB: db, Args: args, Read: read, Script: script, Slow: slow, Makes: makes, Takes: takes}
-	call.Internal.Custom = s.custom && !read
+	call.Custom = s.custom && !read
 	return call
 }
 

@@ -15,10 +15,10 @@ func (m *machine) logWithin(allowance int64, calls ...fsm.Call) {
 	m.t.Helper()
 	entry, req := m.entry(calls[0].Args, false)
 	req.Calls = calls
-	req.Internal.Allowance = allowance
+	req.Allowance = allowance
 	entry.Batches[0].Payload = fsm.AppendRequest(nil, req)
 	if err := m.fsm.Apply([]fsm.Entry{entry}); err != nil || req.Postponed {
-		m.t.Fatalf("%v, with %d bytes needed", err, req.Internal.Needed)
+		m.t.Fatalf("%v, with %d bytes needed", err, req.Needed)
 	}
 }
 

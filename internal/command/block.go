@@ -298,7 +298,7 @@ func MayDeliver(calls []fsm.Call) bool {
 	for i := range calls {
 		c, name := &calls[i], calls[i].Args[0]
 		takes := c.Takes && !onlyRecords(name)
-		runsCode := c.Script || c.Internal.Custom
+		runsCode := c.Script || c.Custom
 		if takes || runsCode || string(name) == "TRY" || len(name) == len(readGroup) && isOption(name, readGroup) {
 			return true
 		}
@@ -506,7 +506,7 @@ func TryCall(call fsm.Call, node, number uint64) fsm.Call {
 
 // LineUpCall returns a call that only announces that the client waits. With number 0 it has no effect.
 func LineUpCall(call fsm.Call, node, number uint64) fsm.Call {
-	call.Internal.Pop = nil // its reply must not replace the recorded one of an attempt that is logged before it
+	call.Pop = nil // its reply must not replace the recorded one of an attempt that is logged before it
 	return queueCall("LINEUP", call, node, number)
 }
 

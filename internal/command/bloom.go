@@ -294,7 +294,7 @@ func addToBloom(tx *fsm.Txn, args [][]byte, o *bloomOptions, items [][]byte, ans
 	}
 	changed := false // a new filter always takes its first item
 	// Replicas repeat the call without the other items, because they would count a rejected one as an error.
-	repeated, omits := args, tx.Internal().Replicas() != nil && tx.Version() >= gate.FaithfulEffects
+	repeated, omits := args, tx.Replicas() != nil && tx.Version() >= gate.FaithfulEffects
 	if omits {
 		repeated = slices.Clone(args[:len(args)-len(items)])
 	}
@@ -315,7 +315,7 @@ func addToBloom(tx *fsm.Txn, args [][]byte, o *bloomOptions, items [][]byte, ans
 		}
 	}
 	if changed {
-		if tx.Internal().InStyle(replication.ByCall, f.Save) {
+		if tx.InStyle(replication.ByCall, f.Save) {
 			repeatAtReplicas(tx, tx.DB(), repeated)
 		}
 		tx.Notify(fsm.EventModule, "bf.add", key)

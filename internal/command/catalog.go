@@ -72,11 +72,11 @@ func cmdSessionKeys(tx *fsm.Txn, _ [][]byte) resp.Reply {
 		return errAborted
 	}
 	var keys []resp.Reply
-	tx.Internal().EachSession(func(key []byte) { keys = append(keys, resp.NewBulk(bytes.Clone(key))) })
+	tx.EachSession(func(key []byte) { keys = append(keys, resp.NewBulk(bytes.Clone(key))) })
 	return resp.NewArray(keys)
 }
 
-// SessionBirthsCall returns the call that looks up fsm.Session.Internal.Born for each key, or -1 for a missing session.
+// SessionBirthsCall returns the call that looks up fsm.Session.Born for each key, or -1 for a missing session.
 func SessionBirthsCall(keys [][]byte) fsm.Call { return catalogRead(birthsCommand, keys...) }
 
 func cmdSessionBirths(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -84,7 +84,7 @@ func cmdSessionBirths(tx *fsm.Txn, args [][]byte) resp.Reply {
 	for i, key := range args[1:] {
 		births[i] = resp.NewInt(-1)
 		if session, _ := tx.Session(key); session != nil {
-			births[i].Int = int64(session.Internal.Born)
+			births[i].Int = int64(session.Born)
 		}
 	}
 	return resp.NewArray(births)

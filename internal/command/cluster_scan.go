@@ -151,7 +151,7 @@ func cmdClusterScan(tx *fsm.Txn, args [][]byte) resp.Reply {
 	case tx.Clustered():
 	case tx.Ownership() == nil:
 		return ErrNoCluster
-	case tx.Internal().Placement().HasHomeKeys(tx.DB()):
+	case tx.Placement().HasHomeKeys(tx.DB()):
 		return errScanHome
 	}
 	o, only, bad := parseClusterScan(tx, args[2:])

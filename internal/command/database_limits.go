@@ -40,7 +40,7 @@ func findDatabaseSetting(name string) (d databaseSetting, found bool) {
 }
 
 func (d databaseSetting) value(s *fsm.Settings) string {
-	switch limit := s.Internal.Limits.Of(d.db); {
+	switch limit := s.Limits.Of(d.db); {
 	case !d.isPolicy:
 		return strconv.FormatInt(limit.MaxMemory, 10)
 	case limit.HasPolicy:
@@ -51,14 +51,14 @@ func (d databaseSetting) value(s *fsm.Settings) string {
 
 // set returns false if the value is invalid.
 func (d databaseSetting) set(s *fsm.Settings, value string) (ok bool) {
-	limit := s.Internal.Limits.Of(d.db)
+	limit := s.Limits.Of(d.db)
 	if d.isPolicy {
 		limit.Policy, limit.HasPolicy = fsm.ParsePolicy(value)
 		ok = limit.HasPolicy || value == InheritedPolicy
 	} else {
 		limit.MaxMemory, ok = parseInt([]byte(value))
 	}
-	s.Internal.Limits.Set(d.db, limit)
+	s.Limits.Set(d.db, limit)
 	return ok && s.Valid()
 }
 

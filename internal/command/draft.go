@@ -89,7 +89,7 @@ func CommitDraftCall(name []byte, d *fsm.Draft, origin ...[]byte) fsm.Call {
 // resulting value. Otherwise it returns nil.
 func (t *Table) OriginOf(call fsm.Call, d *fsm.Draft, settings fsm.Settings) [][]byte {
 	spec := t.Find(call.Args)
-	if settings.Internal.Replication.Target == replication.None || !spec.effects.draftsByCall || d.Reply.IsError() ||
+	if settings.Replication.Target == replication.None || !spec.effects.draftsByCall || d.Reply.IsError() ||
 		spec.NeedsVersion(call.Args) > gate.First { // Redis 7.0 lacks the later options
 		return nil
 	}
@@ -138,7 +138,7 @@ func cmdCommitDraft(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 	}
 	committed := false
-	changed := tx.Internal().InStyle(style, func() { committed = tx.CommitDraft(args[1], args[2]) })
+	changed := tx.InStyle(style, func() { committed = tx.CommitDraft(args[1], args[2]) })
 	if changed && style == replication.ByCall {
 		repeatAtReplicas(tx, int(db), origin[1:])
 	}

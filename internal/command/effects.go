@@ -81,13 +81,13 @@ var builtinEffects = func() map[string]effects {
 
 // runAndReplicate calls Run and emits the call's effects for Redis replicas.
 func (s *Spec) runAndReplicate(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
-	in, e := tx.Internal(), &s.effects
+	e := &s.effects
 	// Only commands in the style ByRows call other commands.
-	if e.style == replication.ByRows || in.Replicas() == nil || !canRepeat(tx, tx.DB(), args) {
+	if e.style == replication.ByRows || tx.Replicas() == nil || !canRepeat(tx, tx.DB(), args) {
 		return s.Run(tx, args)
 	}
 	db := tx.DB()
-	switch changed := in.InStyle(e.style, func() { reply = s.Run(tx, args) }); {
+	switch changed := tx.InStyle(e.style, func() { reply = s.Run(tx, args) }); {
 	case !changed || e.style != replication.ByCall:
 	case e.revise != nil && tx.Version() >= gate.FaithfulEffects:
 		repeatAtReplicas(tx, db, e.revise(args, reply))
@@ -112,7 +112,7 @@ func canRepeat(tx *fsm.Txn, db int, args [][]byte) bool {
 // repeatAtReplicas sends a call to Redis replicas, to be executed in db.
 func repeatAtReplicas(tx *fsm.Txn, db int, args [][]byte) {
 	defer tx.Use(tx.Use(db))
-	tx.Internal().Replicas().Add(string(args[0]), args[1:]...)
+	tx.Replicas().Add(string(args[0]), args[1:]...)
 }
 
 // asPop revises a blocking pop as the plain pop of the key that served it. Change capture tools know no other form.

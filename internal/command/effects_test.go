@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-func (m *machine) replication() replication.State { return m.fsm.Settings().Internal.Replication }
+func (m *machine) replication() replication.State { return m.fsm.Settings().Replication }
 
 func (m *machine) replicateFor(target string) {
 	m.expect("SETCONFIG ALWAYS replicate-for "+target, "+OK")

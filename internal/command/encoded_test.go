@@ -49,7 +49,7 @@ func (n *nodes) compareEncoded(line string, proto int) {
 	request := func(proto int) *fsm.Request {
 		req := &fsm.Request{Users: fsm.Unchecked}
 		req.Calls = []fsm.Call{{Args: bytesOf(strings.Fields(line)...), Read: true}}
-		req.Internal.Protocol = proto
+		req.Protocol = proto
 		return req
 	}
 	read := func(req *fsm.Request) resp.Reply {
@@ -84,7 +84,7 @@ func TestRepliesToWritesStayValues(t *testing.T) {
 	req := &fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{
 		{Args: bytesOf("LPOP", "l", "2")}, {Args: bytesOf("EVAL", "return {1, 2}", "0")},
 	}}
-	req.Internal.Protocol = 3
+	req.Protocol = 3
 	for i, reply := range n.do(req) {
 		if len(reply.Elems) != 2 {
 			t.Errorf("%s has %d elements", req.Calls[i].Args[0], len(reply.Elems))

@@ -39,7 +39,7 @@ func AreExpendable(calls []fsm.Call) bool { return CountExpendable(calls) == len
 // only counts together with a read, as in a transaction of LRANGE and LTRIM.
 func ReturnsRemoved(calls []fsm.Call) bool {
 	return MayDeliver(calls) && slices.ContainsFunc(calls, func(c fsm.Call) bool {
-		runsCode := c.Script || c.Internal.Custom
+		runsCode := c.Script || c.Custom
 		return c.Read || runsCode || IsPop(c.Args) || isOption(c.Args[0], "GETDEL") || isOption(c.Args[0], "HGETDEL")
 	})
 }

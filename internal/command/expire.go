@@ -277,5 +277,5 @@ func cmdSweepExpired(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
-	return resp.NewInt(int64(tx.Internal().Sweep(max(limit, 0), len(args) == 2)))
+	return resp.NewInt(int64(tx.Sweep(max(limit, 0), len(args) == 2)))
 }

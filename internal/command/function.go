@@ -173,7 +173,7 @@ func (s *Scripts) cmdFunctionLoad(tx *fsm.Txn, args [][]byte) resp.Reply {
 // store replaces the library of the same name.
 func (l *library) store(tx *fsm.Txn) {
 	if needsValkey(tx, l.text) {
-		tx.CutOff(tx.Internal().CannotHold(valkeyLibraries))
+		tx.CutOff(tx.CannotHold(valkeyLibraries))
 	}
 	tx.DropLibrary(l.Name)
 	tx.SetLibrary(l.Name, l.text, l.names())

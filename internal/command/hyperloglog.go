@@ -142,7 +142,7 @@ func cmdPFAdd(tx *fsm.Txn, args [][]byte, row *fsm.Row) resp.Reply {
 	// settings.
 	if row == nil || !hyperloglog.IsDense(row.Value) {
 		keepHLL(tx, args[1], value, row)
-	} else if tx.Internal().InStyle(replication.ByCall, func() { keepHLL(tx, args[1], value, row) }) {
+	} else if tx.InStyle(replication.ByCall, func() { keepHLL(tx, args[1], value, row) }) {
 		repeatAtReplicas(tx, tx.DB(), args)
 	}
 	return resp.NewInt(1)

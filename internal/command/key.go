@@ -359,7 +359,7 @@ func cmdSwapDB(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if min(first, second) < 0 || max(first, second) >= fsm.Databases {
 		return errDBRange
 	}
-	if p := tx.Internal().Placement(); p != nil && (first == p.DB || second == p.DB) {
+	if p := tx.Placement(); p != nil && (first == p.DB || second == p.DB) {
 		return errSwapSpread
 	}
 	if (first == 0) != (second == 0) && keepsIndexes(tx) {

@@ -145,7 +145,7 @@ func (m *listMove) run(tx *fsm.Txn, source, destination []byte) resp.Reply {
 		slices.Reverse(values)
 	}
 	to.Push(m.toHead, values...)
-	if replicas := tx.Internal().Replicas(); replicas != nil { // the events have the names of the commands
+	if replicas := tx.Replicas(); replicas != nil { // the events have the names of the commands
 		replicas.For(source).Add(popEvent(m.fromHead), source, resp.Decimal(count))
 		replicas.For(destination).Add(pushEvent(m.toHead), append([][]byte{destination}, values...)...)
 	}

@@ -331,7 +331,7 @@ func TestReturnedStringsHaveABound(t *testing.T) {
 		}
 		m.index++
 		if err := m.fsm.Apply([]fsm.Entry{{Position: fsm.Position{Index: m.index, Term: 1}, Time: m.now,
-			Batches: []fsm.Batch{{Payload: fsm.AppendTransaction(nil, req), Local: req}}}}); err != nil {
+			Batches: []fsm.Batch{{Payload: transactionPayload(req), Local: req}}}}); err != nil {
 			t.Fatal(err)
 		}
 		return req

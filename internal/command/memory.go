@@ -135,8 +135,8 @@ func cmdMemoryUsage(tx *fsm.Txn, args [][]byte) resp.Reply {
 // ServedMemory returns m without the rows hidden by a slot move. Client writes are checked against this value: hidden
 // rows cannot be evicted, so counting them would make a cache look full.
 func ServedMemory(m fsm.Memory) fsm.Memory {
-	m.DataBytes -= m.Internal.HiddenBytes
-	m.Internal.HiddenBytes = 0
+	m.DataBytes -= m.HiddenBytes
+	m.HiddenBytes = 0
 	return m
 }
 

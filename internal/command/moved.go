@@ -47,7 +47,7 @@ func (s *Spec) checkOwnership(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if s.Name == "EVICT" && tx.Version() >= gate.EvictionAcrossSlots {
 		return resp.Reply{} // its keys may span slots; Txn.Evict skips fenced and migrated ones
 	}
-	slot, keyed, same := s.innerPlace(tx.Internal().Placement(), tx.DB(), args)
+	slot, keyed, same := s.innerPlace(tx.Placement(), tx.DB(), args)
 	if !same {
 		// A router asks each shard for all its keys at once. Each lookup checks its own slot.
 		return unless(s.Name == "MGET" && !tx.InLog() && !tx.InScript(), ErrCrossSlot)

@@ -42,7 +42,7 @@ func (n *nodes) do(req *fsm.Request) []resp.Reply {
 	n.t.Helper()
 	m, payload := n.asked, fsm.AppendRequest(nil, req)
 	if req.Atomic && m.fsm.Version() >= 2 {
-		payload = fsm.AppendTransaction(nil, req)
+		payload = transactionPayload(req)
 	}
 	m.index++
 	entry := fsm.Entry{Position: fsm.Position{Index: m.index, Term: 1}, Time: m.now, Seed: m.index,
@@ -228,4 +228,9 @@ func TestCallsCostAlike(t *testing.T) {
 			t.Errorf("%s costs %q with all values in the engine, %q in memory", line, got, want)
 		}
 	}
+}
+
+func transactionPayload(req *fsm.Request) []byte {
+	head, rest := fsm.SplitRequest(nil, req, true)
+	return append(head, slices.Concat(rest...)...)
 }

@@ -19,7 +19,7 @@ type observed struct {
 func (o *observed) Wants() fsm.Wants { return fsm.Wants{Messages: o.listens} }
 func (o *observed) Skipped()         {}
 func (o *observed) Applied(e *fsm.Effects) {
-	o.stream = append(o.stream, e.Internal.Replicated.Bytes...)
+	o.stream = append(o.stream, e.Replicated.Bytes...)
 	for _, m := range e.Messages {
 		where := ""
 		if m.Shard {

@@ -127,7 +127,7 @@ func cmdObjectEncoding(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func cmdObjectFreq(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return inspect(tx, args[2], func(*fsm.Row) resp.Reply {
-		if !tx.Internal().Policy().LFU() {
+		if !tx.Policy().LFU() {
 			return errNotLFU
 		}
 		node := tx.Node()
@@ -140,7 +140,7 @@ func cmdObjectFreq(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func cmdObjectIdleTime(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return inspect(tx, args[2], func(*fsm.Row) resp.Reply {
-		if tx.Internal().Policy().LFU() {
+		if tx.Policy().LFU() {
 			return errLFU
 		}
 		node := tx.Node()

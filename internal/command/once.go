@@ -301,7 +301,7 @@ func (t *versionTable) sessionOpen(tx *fsm.Txn, args [][]byte) resp.Reply {
 			// After a restore, it takes a write to raise key versions above the session generations that the home shard
 			// has lost.
 			tx.SaveSession(name, session)
-			session.Internal.Born = tx.HighestVersion() + 1 // its row takes that version, or a higher one
+			session.Born = tx.HighestVersion() + 1 // its row takes that version, or a higher one
 		}
 	} else if given {
 		session.TTL = ttl

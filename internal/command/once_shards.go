@@ -163,7 +163,7 @@ func (t *versionTable) claim(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return resp.NewBulk(result.encode())
 	}
 	result.key = key
-	result.generation = session.Internal.Born
+	result.generation = session.Born
 	result.floor = session.Floor
 	if done := session.Find(sequence); done != nil {
 		result.executed = true
@@ -194,7 +194,7 @@ func (t *versionTable) findSessionCopy(tx *fsm.Txn, r *shard.Record, args [][]by
 	session, _ := tx.Session(key)
 
 	// The home shard had no such session, or it has since been replaced by a newer one.
-	if hasTicket && (!bytes.Equal(ticket.key, key) || session != nil && session.Internal.Born > ticket.generation) {
+	if hasTicket && (!bytes.Equal(ticket.key, key) || session != nil && session.Born > ticket.generation) {
 		return onceCall{}, errNoSession
 	}
 
@@ -211,7 +211,7 @@ func (t *versionTable) findSessionCopy(tx *fsm.Txn, r *shard.Record, args [][]by
 		tx.CutOff(errSessionCopies)
 	}
 
-	session = tx.Internal().CopyOfSession(session, ticket.generation)
+	session = tx.CopyOfSession(session, ticket.generation)
 	session.Forget(ticket.floor)
 	if ticket.executed && sequence > session.Floor && session.Find(sequence) == nil {
 		session.Add(sequence, ticket.reply)

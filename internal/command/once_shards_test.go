@@ -164,7 +164,7 @@ func TestStrippedMapIsCompletedAfterUpgrade(t *testing.T) {
 	}
 	upgrade()
 	r := m.recordAfter(&shard.Learn{Map: &whole}, &shard.Learn{Map: &stripped})
-	if !r.Map.HomeCatalog || !m.fsm.Ownership().Internal.Placement.Equal(whole.Placement) {
+	if !r.Map.HomeCatalog || !m.fsm.Ownership().Placement.Equal(whole.Placement) {
 		t.Errorf("after the upgrade: %+v", r.Map)
 	}
 	home.recordAfter(&shard.Halt{Token: 1})

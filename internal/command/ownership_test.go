@@ -311,7 +311,7 @@ func TestWatchedKeyThatHasLeftCountsAsChanged(t *testing.T) {
 // TestLeftoversAreNoLackOfRoom matters because a move that finds its target full is not tried again.
 func TestLeftoversAreNoLackOfRoom(t *testing.T) {
 	room := Spec{Name: "ROOM", Arity: 1, Flags: Write, Run: func(tx *fsm.Txn, _ [][]byte) resp.Reply {
-		if tx.HasRoomFor(500) {
+		if tx.HasRoomFor(500, false) {
 			return resp.OK
 		}
 		return resp.NewError("ERR full")

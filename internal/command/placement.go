@@ -28,7 +28,7 @@ var (
 
 // needsHome reports whether a call that declares no keys must run on the home shard.
 func (s *Spec) needsHome(tx *fsm.Txn) bool {
-	if tx.Internal().Placement() == nil {
+	if tx.Placement() == nil {
 		return false
 	}
 	usesIndexes := s.Category == CategorySearch && len(s.Keys) == 0
@@ -38,8 +38,7 @@ func (s *Spec) needsHome(tx *fsm.Txn) bool {
 // changesPlace reports whether the key from, in the current database, and the key to, in db, belong to different
 // places.
 func changesPlace(tx *fsm.Txn, from []byte, db int, to []byte) bool {
-	in := tx.Internal()
-	return in.Placement() != nil && in.Place(tx.DB(), from) != in.Place(db, to)
+	return tx.Placement() != nil && tx.Place(tx.DB(), from) != tx.Place(db, to)
 }
 
 // patternPlace returns the place shared by all keys that match a pattern. ok is false if they may span places.
@@ -89,7 +88,7 @@ func (c *scriptCall) checkPlace(spec *Spec, args [][]byte) bool {
 	bad, catchable := c.placeError(spec, args)
 	if bad.IsError() && (!catchable || c.tx.Version() < gate.CaughtRefusals) {
 		c.calling = true // so that guarded passes the refusal on
-		c.tx.Internal().Refuse(bad)
+		c.tx.Refuse(bad)
 	}
 	return !bad.IsError()
 }
@@ -101,7 +100,7 @@ func decodeUncaught(reply *resp.Reply) bool {
 
 func (c *scriptCall) placeError(spec *Spec, args [][]byte) (bad resp.Reply, catchable bool) {
 	tx := c.tx
-	p := tx.Internal().Placement()
+	p := tx.Placement()
 	place, walks, same := spec.WalkPlace(p, tx.DB(), args)
 	if p == nil && c.failsTrial(spec, args) {
 		return errScriptTrial, false
@@ -109,7 +108,7 @@ func (c *scriptCall) placeError(spec *Spec, args [][]byte) (bad resp.Reply, catc
 	if p == nil { // without a rule, scripts may do whatever this shard answers correctly
 		o := tx.Ownership()
 		partial := walks && (o.Hides(place) || !same && !o.Served.Covers(slots.All))
-		return unless(!partial || tx.Internal().SpeaksCluster(), errScriptWalks), false
+		return unless(!partial || tx.SpeaksCluster(), errScriptWalks), false
 	}
 	keyed := true
 	if spec.needsHome(tx) {
@@ -131,7 +130,7 @@ func (c *scriptCall) placeError(spec *Spec, args [][]byte) (bad resp.Reply, catc
 // owns all slots. Operators test their applications in that configuration, so the script should fail then rather than
 // after slots have moved.
 func (c *scriptCall) failsTrial(spec *Spec, args [][]byte) bool {
-	if !c.slot.known || c.tx.Internal().SpeaksCluster() {
+	if !c.slot.known || c.tx.SpeaksCluster() {
 		return false
 	}
 	slot, keyed, _ := spec.CallSlot(args)
@@ -143,5 +142,5 @@ func placeOfScript(tx *fsm.Txn, keys [][]byte) scriptSlot {
 	if len(keys) == 0 {
 		return scriptSlot{slots.Home, true}
 	}
-	return scriptSlot{tx.Internal().Place(tx.DB(), keys[0]), true}
+	return scriptSlot{tx.Place(tx.DB(), keys[0]), true}
 }

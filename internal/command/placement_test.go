@@ -59,7 +59,7 @@ func (m *machine) checkRows() {
 	}
 }
 
-func (m *machine) rule() string { return m.fsm.Ownership().Internal.Placement.String() }
+func (m *machine) rule() string { return m.fsm.Ownership().Placement.String() }
 
 func TestPlacementHomeKeysAmongHiddenRows(t *testing.T) {
 	m := newHome(t)

@@ -17,7 +17,7 @@ var recoverPopSpec = Spec{
 	Run:      cmdRecoverPop,
 }
 
-// RecoverPopCall returns the call for fsm.Internal.RecoverPop. It replies with an array that holds the reply to the
+// RecoverPopCall returns the call for fsm.RecoverPop. It replies with an array that holds the reply to the
 // pop, or is empty if the pop was not executed.
 func RecoverPopCall(id fsm.PopID) fsm.Call {
 	return fsm.Call{Args: [][]byte{[]byte(recoverPopSpec.Name), id.Append(nil)}}
@@ -28,7 +28,7 @@ func cmdRecoverPop(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if id == nil {
 		return errSyntax
 	}
-	if reply, executed := tx.Internal().RecoverPop(id); executed {
+	if reply, executed := tx.RecoverPop(id); executed {
 		return resp.ArrayOf(reply)
 	}
 	return resp.ArrayOf()
@@ -51,7 +51,7 @@ func (s *Spec) ReadsValue() bool {
 
 // CheckLogged is CheckWrite, but also accepts the reads of a routed pop.
 func (t *Table) CheckLogged(c fsm.Call) error {
-	if c.Internal.Pop != nil {
+	if c.Pop != nil {
 		if spec := t.Find(c.Args); spec != nil && spec.ReadsValue() {
 			return nil
 		}

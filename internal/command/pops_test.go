@@ -24,7 +24,7 @@ func newPopLog(t *testing.T, halvings uint8) popLog {
 func (l popLog) want(id *fsm.PopID, args [][]byte, want string) {
 	l.t.Helper()
 	entry, req := l.entry(args, false)
-	req.Calls[0].Internal.Pop = id
+	req.Calls[0].Pop = id
 	entry.Batches[0].Payload = fsm.AppendRequest(nil, req)
 	remote := entry
 	remote.Batches = []fsm.Batch{{Payload: entry.Batches[0].Payload}}

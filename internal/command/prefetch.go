@@ -63,7 +63,7 @@ func prefetchSources(tx *fsm.Txn, spec *Spec, args, sources [][]byte) {
 		return
 	}
 	for _, key := range sources {
-		tx.Internal().PrefetchPages(prefetchWhole(tx, key))
+		tx.PrefetchPages(prefetchWhole(tx, key))
 	}
 }
 

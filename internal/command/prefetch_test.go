@@ -192,11 +192,11 @@ func TestSourcesAreLoadedBeforeTheLog(t *testing.T) {
 		for _, next := range append(before, line) {
 			args := words(next)
 			p.use(false, next).request.Calls = []fsm.Call{table.Find(args).CallOf(0, args)}
-			start := p.m.Stats().Internal.Reads.Lookups
-			p.m.Internal().Load(&p.request, p.request.Calls)
-			loading = p.m.Stats().Internal.Reads.Lookups - start
+			start := p.m.Stats().Reads.Lookups
+			p.m.Load(&p.request, p.request.Calls)
+			loading = p.m.Stats().Reads.Lookups - start
 			p.apply(t)
-			applying = p.m.Stats().Internal.Reads.Lookups - start - loading
+			applying = p.m.Stats().Reads.Lookups - start - loading
 		}
 		p.check(t, p.m.Close())
 		return loading, applying

@@ -49,7 +49,7 @@ func writeRefusal(tx *fsm.Txn) resp.Reply {
 
 // isFenced reports whether the write fence is the reason why the cluster rejects writes.
 func isFenced(tx *fsm.Txn) bool {
-	return tx.Internal().Replication().IsFenced() && !tx.Following().Active
+	return tx.Replication().IsFenced() && !tx.Following().Active
 }
 
 // AdmitReplicaCall returns the call that runs replication.State.Admit. The reply is OK or an error.
@@ -59,14 +59,14 @@ func AdmitReplicaCall(id string, offset int64) fsm.Call {
 
 func cmdAdmitReplica(tx *fsm.Txn, args [][]byte) resp.Reply {
 	offset, _ := parseInt(args[2])
-	if tx.Internal().Replicas() == nil {
+	if tx.Replicas() == nil {
 		return errorf("the cluster follows a server, or replicate-for is none")
 	}
-	if err := tx.Internal().Replication().Admit(string(args[1]), offset); err != nil {
+	if err := tx.Replication().Admit(string(args[1]), offset); err != nil {
 		return errorf("%s", err)
 	}
 	if tx.Version() >= gate.FaithfulEffects {
-		tx.Internal().Replication().BeginSelecting()
+		tx.Replication().BeginSelecting()
 	}
 	return resp.OK
 }
@@ -75,7 +75,7 @@ func cmdAdmitReplica(tx *fsm.Txn, args [][]byte) resp.Reply {
 func PingReplicasCall() fsm.Call { return fsm.Call{Args: [][]byte{[]byte("NODE|PING")}} }
 
 func cmdPingReplicas(tx *fsm.Txn, _ [][]byte) resp.Reply {
-	if to, state := tx.Internal().Replicas(), tx.Internal().Replication(); to != nil {
+	if to, state := tx.Replicas(), tx.Replication(); to != nil {
 		state.EndSelecting() // a replica that resumed needs no SELECT
 		to.In(int(state.DB)).Add("PING")
 		state.Heartbeat = tx.ToClock(tx.Now())
@@ -123,14 +123,14 @@ func ReadReplicaHeader(file *resp.Stream, progress func() error) (h ReplicaHeade
 
 func cmdReplicaFile(tx *fsm.Txn, args [][]byte) resp.Reply {
 	sized := isOption(args[1], "TRUE")
-	if tx.Version() >= gate.FaithfulEffects && !tx.Internal().Replication().WillSelect() {
+	if tx.Version() >= gate.FaithfulEffects && !tx.Replication().WillSelect() {
 		return resp.Nil
 	}
 	return tx.LongText(func(tx *fsm.Txn, out func(part []byte)) {
-		defer tx.Internal().IncludeExpired()()
-		state := tx.Internal().Replication()
+		defer tx.IncludeExpired()()
+		state := tx.Replication()
 		if what := findUnsupported(tx, func() { out(nil) }); what != "" {
-			out([]byte("-" + tx.Internal().CannotHold(what).Text))
+			out([]byte("-" + tx.CannotHold(what).Text))
 			return
 		}
 		write := func(out func(part []byte)) {
@@ -164,7 +164,7 @@ func findUnsupported(tx *fsm.Txn, progress func()) string {
 		}
 	}
 	// Only a pass over all keys finds module types, but hashes with expiring fields are counted.
-	lacks := tx.Internal().Lacks
+	lacks := tx.Lacks
 	if !lacks(replication.JSON|replication.RedisModules) && !(lacks(replication.FieldExpiry) && tx.FieldsExpire()) {
 		return ""
 	}
@@ -176,7 +176,7 @@ func findUnsupported(tx *fsm.Txn, progress func()) string {
 			return fmt.Sprintf("%s, such as %+.100q", searchIndexes, all[0].Name)
 		}
 		for key, row := range tx.Rows() {
-			if what := tx.Internal().Unsupported(row); what != "" {
+			if what := tx.Unsupported(row); what != "" {
 				return fmt.Sprintf("%s: see the key %+.100q in database %d", what, key, db)
 			}
 			keys++
@@ -192,7 +192,7 @@ const valkeyLibraries = "libraries that use the table 'server'"
 
 // needsValkey reports whether a valid library would fail to load on the replicas because it requires Valkey.
 func needsValkey(tx *fsm.Txn, library []byte) bool {
-	if !tx.Internal().Lacks(replication.Valkey) {
+	if !tx.Lacks(replication.Valkey) {
 		return false
 	}
 	_, err := loadLibrary(library, gate.ValkeyNames-1)

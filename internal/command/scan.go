@@ -75,7 +75,7 @@ func cmdKeys(tx *fsm.Txn, args [][]byte) resp.Reply {
 // listable makes an iterator's key safe to add to one of tx's reply lists. It copies the key unless the list will
 // encode it immediately.
 func listable(tx *fsm.Txn, key []byte) []byte {
-	if tx.Internal().Protocol() != 0 && (&resp.Reply{Bytes: key}).IsShort() {
+	if tx.Protocol() != 0 && (&resp.Reply{Bytes: key}).IsShort() {
 		return key
 	}
 	return bytes.Clone(key)

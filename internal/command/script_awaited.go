@@ -21,7 +21,7 @@ const awaitedWordBytes = 8
 // AwaitedHash identifies a key for EncodeAwaited.
 func AwaitedHash(db int, key []byte) uint64 { return xxhash.Sum64(key) + uint64(db) }
 
-// EncodeAwaited returns the Internal.Awaited of a request. It sorts hashes.
+// EncodeAwaited returns the Awaited of a request. It sorts hashes.
 func EncodeAwaited(kept int, hashes []uint64) []byte {
 	slices.Sort(hashes)
 	list := binary.BigEndian.AppendUint64(nil, uint64(kept))
@@ -33,7 +33,7 @@ func EncodeAwaited(kept int, hashes []uint64) []byte {
 
 // takesAwaited reports whether a call may take elements from a listed key.
 func (s *Spec) takesAwaited(tx *fsm.Txn, args [][]byte) bool {
-	list := tx.Internal().Awaited()
+	list := tx.Awaited()
 	word := func(i int) uint64 { return binary.BigEndian.Uint64(list[i*awaitedWordBytes:]) }
 	hashes := len(list)/awaitedWordBytes - 1
 	if hashes <= 0 || !s.Flags.IsWrite() || s.keepsElements(args, int64(word(0))) {
@@ -43,7 +43,7 @@ func (s *Spec) takesAwaited(tx *fsm.Txn, args [][]byte) bool {
 	return len(keys) == 0 || slices.ContainsFunc(keys, func(key Key) bool { // FLUSHDB and SWAPDB affect all keys
 		hash := AwaitedHash(tx.DB(), args[key.Index])
 		i := sort.Search(hashes, func(i int) bool { return word(1+i) >= hash })
-		return i < hashes && word(1+i) == hash && tx.Internal().HasKey(args[key.Index])
+		return i < hashes && word(1+i) == hash && tx.HasKey(args[key.Index])
 	})
 }
 

@@ -118,7 +118,7 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 		return errScriptOOM
 	}
 	c.needsRoom = compat || c.flags&script.AllowOOM == 0
-	c.full = c.tx.Internal().DataSetIsFull()
+	c.full = c.tx.DataSetIsFull()
 	if c.tx.Clustered() {
 		c.slot = slotOfKeys(keys)
 	} else if c.tx.Ownership() != nil {
@@ -136,7 +136,7 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 		DropsReply:   &c.dropsReply,
 		Limits:       script.Limits{Instructions: math.MaxInt64},
 	}
-	o.ReplyProtocol = c.tx.Internal().Protocol()
+	o.ReplyProtocol = c.tx.Protocol()
 	if c.tx.Replays() {
 		o.Seed = 0 // as in the versions of Redis that send scripts to their replicas
 	}
@@ -166,9 +166,9 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 		return errAborted
 	case len(c.missed.all) > 0:
 		reply.Drop()
-		c.tx.Internal().Recount(c.missed.all)
+		c.tx.Recount(c.missed.all)
 	case c.refused && decodeUncaught(&reply):
-		c.tx.Internal().Refuse(errScriptPlace)
+		c.tx.Refuse(errScriptPlace)
 	case c.tx.CanWrite() && c.tx.Version() >= gate.Bounds && script.IsLimit(cause):
 		c.tx.CutOff(errorf("%s, and has written nothing: see %s", reply.Text[len("ERR "):], raises(cause)))
 	}
@@ -219,7 +219,7 @@ func instructionLimit(s fsm.Settings) int64 {
 func (c *scriptCall) stop(more int64) error {
 	c.stops++
 	if c.stops > 1 {
-		c.tx.Internal().Progress(stopCost)
+		c.tx.Progress(stopCost)
 	}
 	switch {
 	case c.tx.Aborted() || c.missed.full():
@@ -278,7 +278,7 @@ func (c *scriptCall) Call(args [][]byte) (reply resp.Reply, cost int64) {
 // lacksRoom reports whether a command may add to a data set or a database that is full.
 func (c *scriptCall) lacksRoom(spec *Spec, args [][]byte) bool {
 	db, grows := spec.GrownDatabase(c.tx.DB(), args)
-	return c.full && spec.Flags&DenyOOM != 0 || grows && c.tx.Internal().DatabaseIsFull(db)
+	return c.full && spec.Flags&DenyOOM != 0 || grows && c.tx.DatabaseIsFull(db)
 }
 
 // admit returns the error for a command that the script must not call, and the zero Reply otherwise.
@@ -362,7 +362,7 @@ func (c *scriptCall) runCommand(spec *Spec, args [][]byte) {
 		}
 	}()
 	if spec.takesAwaited(c.tx, args) {
-		c.tx.Internal().YieldToWaiters()
+		c.tx.YieldToWaiters()
 	}
 	c.reply = spec.run(c.tx, args)
 	c.calling = false

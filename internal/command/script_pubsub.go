@@ -125,7 +125,7 @@ func (c *scriptCall) count(kind census.Kind, name []byte, guess int64) int64 {
 	if source := c.localSource(); source != nil {
 		return int64(source.Count(kind, string(name)))
 	}
-	carried := census.Decode(c.tx.Internal().Census())
+	carried := census.Decode(c.tx.Census())
 	c.tx.AddCost(countCost)
 	if kind == census.PatternSubscribers {
 		c.tx.AddCost(carried.PatternBytes() * int64(len(name)+1) / matchedBytesPerUnit)
@@ -165,10 +165,10 @@ func (c *scriptCall) channels(kind census.Kind, args [][]byte) resp.Reply {
 		}
 		return resp.BulkArray(source.Names(kind, string(pattern)))
 	}
-	carried := census.Decode(c.tx.Internal().Census())
+	carried := census.Decode(c.tx.Census())
 	names, known := carried.Names(kind, pattern)
 	switch {
-	case known || len(c.tx.Internal().Census()) == 0:
+	case known || len(c.tx.Census()) == 0:
 	case carried.Final():
 		return errScriptChannels
 	default:

@@ -32,7 +32,7 @@ func (c *scriptClock) read(tx *fsm.Txn, instructions int64) int64 {
 	case instructions-c.ticked < tickInstructions:
 		return c.micros
 	}
-	c.micros = tx.Internal().Timestamp((instructions - c.begun) / instructionsPerMicrosecond)
+	c.micros = tx.Timestamp((instructions - c.begun) / instructionsPerMicrosecond)
 	c.ticked = instructions
 	return c.micros
 }
@@ -62,4 +62,4 @@ func TimeCall(read bool) fsm.Call {
 	return fsm.Call{Args: [][]byte{[]byte("NODE|TIME"), nil}, Read: read, Script: !read}
 }
 
-func cmdNodeTime(tx *fsm.Txn, _ [][]byte) resp.Reply { return timeReply(tx.Internal().Timestamp(0)) }
+func cmdNodeTime(tx *fsm.Txn, _ [][]byte) resp.Reply { return timeReply(tx.Timestamp(0)) }

@@ -216,13 +216,13 @@ func (c indexCommands) onQuery(
 		if d == nil {
 			return bad
 		}
-		db := tx.Internal().Searching()
+		db := tx.Searching()
 		return searchReply(run(db, index.Open(db, d), searchArguments(tx, call[2:])))
 	}
 }
 
 func (c indexCommands) cmdCreateIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
-	p := tx.Internal().Placement()
+	p := tx.Placement()
 	if tx.Ownership() != nil && p == nil {
 		return errIndexSharded
 	}

@@ -18,8 +18,8 @@ const searchIndexes = "search indexes"
 
 // replicateSearch sends a command, unless replicas lack the search module.
 func replicateSearch(tx *fsm.Txn, name string, words ...string) {
-	to := tx.Internal().Replicas()
-	if to == nil || tx.Internal().Lacks(replication.RedisModules) {
+	to := tx.Replicas()
+	if to == nil || tx.Lacks(replication.RedisModules) {
 		return
 	}
 	args := make([][]byte, len(words))
@@ -32,12 +32,12 @@ func replicateSearch(tx *fsm.Txn, name string, words ...string) {
 // replicatedAs wraps run so that successful calls are sent to Redis replicas under the given command name.
 func replicatedAs(name string, run func(*fsm.Txn, [][]byte) resp.Reply) func(*fsm.Txn, [][]byte) resp.Reply {
 	return func(tx *fsm.Txn, args [][]byte) resp.Reply {
-		if tx.Internal().Lacks(replication.RedisModules) {
-			return tx.Internal().CannotHold(searchIndexes)
+		if tx.Lacks(replication.RedisModules) {
+			return tx.CannotHold(searchIndexes)
 		}
 		reply := run(tx, args)
 		if !reply.IsError() {
-			tx.Internal().Replicas().Add(name, args[1:]...)
+			tx.Replicas().Add(name, args[1:]...)
 		}
 		return reply
 	}
@@ -47,7 +47,7 @@ func replicatedAs(name string, run func(*fsm.Txn, [][]byte) resp.Reply) func(*fs
 func ReplicateIndexesCall() fsm.Call { return fsm.Call{Args: [][]byte{[]byte("NODE|SENDINDEXES")}} }
 
 func cmdReplicateIndexes(tx *fsm.Txn, _ [][]byte) resp.Reply {
-	tx.Internal().Replication().EndSelecting()
+	tx.Replication().EndSelecting()
 	db := fsm.IndexesOf(tx)
 	for _, d := range index.All(db) {
 		arguments := d.WithoutSkipScan(d.Arguments()) // the replica has its keys before it gets the index

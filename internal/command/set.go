@@ -425,7 +425,7 @@ func popMembers(tx *fsm.Txn, s *fsm.SetValue, count int64) resp.Reply {
 	before := count > 1 && s.Bulky() && tx.Version() >= gate.BoundedCalls
 	gathered := tx.NewList()
 	pop := func(member []byte) {
-		tx.Internal().Replicas().For(s.Key()).Add("SREM", s.Key(), member)
+		tx.Replicas().For(s.Key()).Add("SREM", s.Key(), member)
 		if !before {
 			gathered.Add(resp.NewBulk(member))
 		}

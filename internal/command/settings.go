@@ -158,14 +158,14 @@ func SettingValue(s fsm.Settings, name string) (value string, ok bool) {
 		return "everysec", true
 	case name == fsyncName:
 		return "always", true
-	case name == ApproximationName && s.Internal.Approximates:
+	case name == ApproximationName && s.Approximates:
 		return "yes", true
 	case name == ApproximationName:
 		return "no", true
 	case name == TargetName:
-		return s.Internal.Replication.Target.String(), true
+		return s.Replication.Target.String(), true
 	case name == FenceName:
-		return strconv.Itoa(int(s.Internal.Replication.MinReplicas)), true
+		return strconv.Itoa(int(s.Replication.MinReplicas)), true
 	case name == "lua-instruction-limit":
 		return strconv.FormatInt(instructionLimit(s), 10), true
 	}
@@ -204,17 +204,17 @@ func setSetting(s *fsm.Settings, name, value string) bool {
 		return ok
 	}
 	if name == ApproximationName && HasSetting(*s, name) {
-		s.Internal.Approximates = value == "yes"
+		s.Approximates = value == "yes"
 		return value == "yes" || value == "no"
 	}
 	if name == TargetName && HasSetting(*s, name) {
 		target, ok := replication.ParseTarget(value)
-		s.Internal.Replication.Target = target
+		s.Replication.Target = target
 		return ok && s.Version >= ValueVersion(name, value)
 	}
 	if name == FenceName && HasSetting(*s, name) {
 		n, err := strconv.ParseUint(value, 10, 31)
-		s.Internal.Replication.SetMinReplicas(int32(n))
+		s.Replication.SetMinReplicas(int32(n))
 		return err == nil
 	}
 	if name == fsyncName && HasSetting(*s, name) {
@@ -261,7 +261,7 @@ func cmdSetConfig(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if wasSet && isOption(args[1], "ONCE") {
 		return resp.NewInt(0)
 	}
-	r := &s.Internal.Replication
+	r := &s.Replication
 	for i := 2; i+1 < len(args); i += 2 {
 		if !setSetting(&s, string(args[i]), string(args[i+1])) {
 			return errSyntax
@@ -273,7 +273,7 @@ func cmdSetConfig(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if r.IsInUse() && tx.Ownership() != nil {
 		return errorf("a sharded cluster can have neither Redis replicas nor a write fence")
 	}
-	if r.Target != tx.Internal().Replication().Target {
+	if r.Target != tx.Replication().Target {
 		r.Break(tx.Rand())
 		r.EnsureLineage(tx.Rand())
 		r.Heartbeat = tx.ToClock(tx.Now())

@@ -45,13 +45,13 @@ func cmdShardScan(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 func usageOf(tx *fsm.Txn) shard.Usage {
-	free, lasting := tx.Internal().Room()
+	free, lasting := tx.Room()
 	return shard.Usage{
 		Bytes:    tx.DataBytes() - tx.Hidden().Bytes,
 		Lasting:  lasting,
 		Free:     min(free, shard.Unlimited),
-		Evicts:   tx.Internal().HasRoomFor(shard.Unlimited, true),
-		Volatile: !tx.Internal().HasRoomFor(shard.Unlimited, false),
+		Evicts:   tx.HasRoomFor(shard.Unlimited, true),
+		Volatile: !tx.HasRoomFor(shard.Unlimited, false),
 	}
 }
 

@@ -199,7 +199,7 @@ func (t *versionTable) sort(tx *fsm.Txn, args [][]byte) resp.Reply {
 	o, bad := parseSortOptions(args, isOption(args[0], "SORT"), sortLimits{
 		user:      !t.readsAll(tx, args),
 		clustered: tx.Clustered() || tx.Ownership() != nil,
-		placement: tx.Internal().Placement(),
+		placement: tx.Placement(),
 		db:        tx.DB(),
 	})
 	if bad.IsError() {
@@ -267,7 +267,7 @@ func bulksReply(tx *fsm.Txn, texts [][]byte) resp.Reply {
 	for _, text := range texts {
 		size += sliceBytes + len(text)
 	}
-	protocol := tx.Internal().Protocol()
+	protocol := tx.Protocol()
 	if protocol == 0 || size > encodedMax {
 		return resp.Sequence(resp.Array, len(texts), func(i int) resp.Reply { return resp.NewBulk(texts[i]) })
 	}

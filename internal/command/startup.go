@@ -32,7 +32,7 @@ func (t *versionTable) cmdStartup(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if (len(args)-startupWords)%2 != 0 {
 		return errSyntax
 	}
-	if string(args[1]) != strconv.FormatUint(tx.Settings().Internal.Startup.Sum(), 10) {
+	if string(args[1]) != strconv.FormatUint(tx.Settings().Startup.Sum(), 10) {
 		return resp.NewInt(0)
 	}
 	var pairs []string
@@ -57,7 +57,7 @@ func (t *versionTable) cmdStartup(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 	}
 	s := tx.Settings()
-	s.Internal.Startup = startup.Store(args[2])
+	s.Startup = startup.Store(args[2])
 	tx.SetSettings(s)
 	return resp.OK
 }

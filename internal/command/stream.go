@@ -406,7 +406,7 @@ const xrangeAtOnce = 1000
 // entryReplies returns a variant of entryReply that reuses memory. Each result must be added to one of tx's reply lists
 // before the next call.
 func entryReplies(tx *fsm.Txn) func(e fsm.StreamEntry) resp.Reply {
-	if tx.Internal().Protocol() == 0 {
+	if tx.Protocol() == 0 {
 		return entryReply
 	}
 	var last resp.Reply

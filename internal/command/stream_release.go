@@ -89,8 +89,8 @@ func cmdXNack(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
-	if tx.Internal().Lacks(replication.ReleasedEntries) {
-		return tx.Internal().CannotHold("pending entries without a consumer")
+	if tx.Lacks(replication.ReleasedEntries) {
+		return tx.CannotHold("pending entries without a consumer")
 	}
 	released := countTrue(o.ids, func(id fsm.StreamID) bool {
 		p, found := g.FindPending(id)

@@ -526,7 +526,7 @@ func cmdGetEX(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func cmdMGet(tx *fsm.Txn, args [][]byte) resp.Reply {
 	keys := args[1:]
-	values := resp.NewBuilder(resp.Array, tx.Internal().Protocol())
+	values := resp.NewBuilder(resp.Array, tx.Protocol())
 	values.Expect(len(keys))
 	size := int64(0)
 	held := int64(0)
@@ -542,7 +542,7 @@ func cmdMGet(tx *fsm.Txn, args [][]byte) resp.Reply {
 			continue
 		}
 		value := valueOrNil(tx, key, row)
-		tx.Internal().Release(row)
+		tx.Release(row)
 		if value.Kind == resp.Error {
 			values.Drop()
 			return value

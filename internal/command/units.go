@@ -11,7 +11,7 @@ import (
 // FirstUnit returns the calls of the first unit: see package unit.
 func FirstUnit(calls []fsm.Call) []fsm.Call {
 	end := min(1, len(calls))
-	for end < len(calls) && calls[end].Internal.Unit == unit.Continues {
+	for end < len(calls) && calls[end].Unit == unit.Continues {
 		end++
 	}
 	return calls[:end]
@@ -19,7 +19,7 @@ func FirstUnit(calls []fsm.Call) []fsm.Call {
 
 // UnitStart returns the index at which the unit of calls[i] begins. i may be len(calls).
 func UnitStart(calls []fsm.Call, i int) int {
-	for i < len(calls) && calls[i].Internal.Unit == unit.Continues {
+	for i < len(calls) && calls[i].Unit == unit.Continues {
 		i--
 	}
 	return i
@@ -28,7 +28,7 @@ func UnitStart(calls []fsm.Call, i int) int {
 // HasTransaction reports whether a request is a transaction, or contains one.
 func HasTransaction(req *fsm.Request) bool {
 	return req.Atomic ||
-		slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return c.Internal.Unit.InTransaction() })
+		slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return c.Unit.InTransaction() })
 }
 
 // HasOtherWrite reports whether a request contains any write other than calls to a script.

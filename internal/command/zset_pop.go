@@ -36,7 +36,7 @@ func removeAtEnd(tx *fsm.Txn, key []byte, z *fsm.ZSetValue, highest bool, count 
 		z.DeleteRange(0, count)
 	}
 	z.Save()
-	tx.Internal().PrefetchIfCold(key, func() []fsm.Prefetch { return prefetchPops(key, z.Len(), highest) })
+	tx.PrefetchIfCold(key, func() []fsm.Prefetch { return prefetchPops(key, z.Len(), highest) })
 	event := "zpopmin"
 	if highest {
 		event = "zpopmax"

@@ -364,7 +364,7 @@ func zremRange(tx *fsm.Txn, args [][]byte, by rangeBy) resp.Reply {
 	}
 	z.DeleteRange(from, to)
 	// In Redis, a lexical range over unequal scores gives unpredictable results, so replicas receive the ranks.
-	if replicas := tx.Internal().Replicas(); replicas != nil && to > from {
+	if replicas := tx.Replicas(); replicas != nil && to > from {
 		replicas.For(args[1]).Add("ZREMRANGEBYRANK", args[1], resp.Decimal(from), resp.Decimal(to-1))
 	}
 	z.Save()

@@ -35,7 +35,7 @@ func (c *Config) answer(state inquiry.State) inquiry.Answer {
 // answerInquiries starts answering inquiries on the peer port, even while the node is loading.
 func (n *Node) answerInquiries() {
 	if tcp, ok := n.peers.(*transport.TCP); ok {
-		tcp.Internal().SetReception(func() ([]byte, error) { return n.answer().Encode() }, nil)
+		tcp.SetReception(func() ([]byte, error) { return n.answer().Encode() }, nil)
 	}
 }
 

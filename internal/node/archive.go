@@ -106,7 +106,7 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	}
 	begin := group.Begin
 	group.Begin = func(g *raftnode.Group) {
-		cfg.Group = g.Internal()
+		cfg.Group = g
 		cfg.LacksMajority = n.quarantine.LacksMajority
 		n.archiver = archiver.New(cfg)
 		begin(g)

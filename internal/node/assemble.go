@@ -173,7 +173,7 @@ func (n *Node) stateOptions() fsm.Options {
 		MemTableBytes:   n.cfg.stateMemTable(),
 		UnitMB:          n.cfg.unitMB(),
 		OpenTables:      openTables(openFilesMax()),
-		Internal:        n.platform.sizes,
+		Sizes:           n.platform.sizes,
 		NoCompactions:   n.platform.deterministic,
 		CheckMeta: func(meta []byte) error {
 			_, err := raftnode.StateVersion(meta)
@@ -296,6 +296,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		Snapshots:          snapshots,
 		IncomingDir:        n.dir.Path(datadir.IncomingDir),
 		FS:                 n.dir.FS(),
+		TransferFS:         n.state.TransferFS(),
 		Transport:          n.peers,
 		Logger:             cfg.Logger.Named("raft"),
 		Wall:               n.platform.wall,
@@ -322,7 +323,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		Check: func(payload []byte) error { return fsm.EachCall(payload, table.CheckLogged) },
 		// The node must be fully assembled before the group runs, because the group calls into the server, which may
 		// use the node.
-		Begin: func(g *raftnode.Group) { tasks = n.assemble(g.Internal(), snapshots) },
+		Begin: func(g *raftnode.Group) { tasks = n.assemble(g, snapshots) },
 	}
 	if err := n.connectArchiver(&group); err != nil {
 		return nil, err
@@ -335,21 +336,21 @@ func (n *Node) openGroup() (tasks []task, err error) {
 }
 
 // assemble creates the components that depend on the Raft group, and returns the background tasks.
-func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task {
+func (n *Node) assemble(g *raftnode.Group, snapshots *snapshot.Store) []task {
 	cfg := &n.cfg
 	p := n.platform
 	state := n.state
 	closing := n.life.ctx
 	if p.waits == nil {
 		p.waits = request.Blocking{
-			Group:   g.Group,
+			Group:   g,
 			Closing: closing.Done(),
 		}
 	}
 	g.SetDisk(n.space)
-	g.OnHint(func(samples []byte) { state.Machine().Internal().CountReads(samples) })
+	g.OnHint(func(samples []byte) { state.Machine().CountReads(samples) })
 	writer := &request.Writer{
-		Group:   g.Group,
+		Group:   g,
 		State:   state,
 		Waits:   p.waits,
 		Closing: closing,

@@ -115,7 +115,7 @@ type Config struct {
 	availableMemory    int64 // 0: unknown
 }
 
-// Options are the settings of a node that are not public API. They are the type of redoubt.Config.Internal.
+// Options are the settings of a node that only the redoubt binary and tests set.
 type Options struct {
 	// Env is the operating system that the node runs on. The default is osenv.System.
 	Env *osenv.Env

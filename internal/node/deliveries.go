@@ -75,7 +75,7 @@ func untilDone[T any](ctx context.Context, wait func() (T, error)) (none T, _ er
 }
 
 // deliveries implements nodeinfo.Deliveries.
-type deliveries struct{ group *raftnode.Internal }
+type deliveries struct{ group *raftnode.Group }
 
 // Deliveries returns the interface for confirming message delivery. It may only be used after Load.
 func (n *Node) Deliveries() nodeinfo.Deliveries { return &n.deliveries }

@@ -28,7 +28,7 @@ func TestFiguresOutliveTheState(t *testing.T) {
 		}
 	}
 	const writes = 2 // the record of the node's settings, and SET
-	for n.state.Settings().Internal.Startup.Sum() == 0 {
+	for n.state.Settings().Startup.Sum() == 0 {
 		time.Sleep(time.Millisecond)
 	}
 	do(false, "SET", "k", "v")

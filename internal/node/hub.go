@@ -14,7 +14,7 @@ import (
 type hub struct {
 	self  uint64
 	group interface { // set before the first message
-		BroadcastNumbered(message []byte) (run, number uint64)
+		Broadcast(message []byte) (run, number uint64)
 		Notify(message []byte)
 		OrderDeliveries(index uint64)
 	}
@@ -23,17 +23,6 @@ type hub struct {
 	settings    *settings.Offer
 	observer    atomic.Pointer[fsm.Observer]              // the server; nil: none
 	listener    atomic.Pointer[nodeinfo.BroadcastHandler] // the server; nil: none
-}
-
-// broadcast implements Node.Broadcast. Control messages about subscriptions and watches are sent without loss
-// detection, because nodes recover from such a loss on their own and no subscriber misses anything.
-func (h *hub) broadcast(message []byte) {
-	if len(message) > 0 &&
-		(message[0] == nodeinfo.MessageAboutSubscriptions || message[0] == nodeinfo.MessageAboutWatches) {
-		h.group.Notify(message)
-	} else {
-		h.send(message)
-	}
 }
 
 // send broadcasts a message and, for a pub/sub message or a fence, reports its sequence number to the server. Other
@@ -46,21 +35,16 @@ func (h *hub) send(message []byte) {
 	_, published := nodeinfo.DecodeMessage(message)
 	isFence := len(message) > 0 && message[0] == nodeinfo.MessageAboutOrder
 	if !published && !isFence {
-		h.group.BroadcastNumbered(message)
+		h.group.Broadcast(message)
 		return
 	}
 	h.sending.Lock()
 	defer h.sending.Unlock()
-	run, number := h.group.BroadcastNumbered(message)
+	run, number := h.group.Broadcast(message)
 	h.passNumbered(h.self, run, number, [][]byte{message})
 }
 
-// numberedHandler is a broadcast handler that also tracks sequence numbers.
-type numberedHandler interface {
-	HeardNumbered(from, run, first uint64, messages [][]byte)
-}
-
-// HeardNumbered receives message sequence numbers from the Raft group.
+// HeardNumbered implements raftnode.BroadcastHandler.
 func (h *hub) HeardNumbered(from, run, first uint64, messages [][]byte) {
 	if from == h.self { // our own heartbeat must not overtake a message that send has just numbered
 		h.sending.Lock()
@@ -71,9 +55,7 @@ func (h *hub) HeardNumbered(from, run, first uint64, messages [][]byte) {
 
 func (h *hub) passNumbered(from, run, first uint64, messages [][]byte) {
 	if l := h.listener.Load(); l != nil {
-		if handler, ok := (*l).(numberedHandler); ok {
-			handler.HeardNumbered(from, run, first, messages)
-		}
+		(*l).HeardNumbered(from, run, first, messages)
 	}
 }
 
@@ -113,9 +95,7 @@ func (h *hub) Lost(from uint64) {
 // missed implements raftnode.Config.Missed.
 func (h *hub) missed(from uint64) {
 	if l := h.listener.Load(); l != nil {
-		if handler, ok := (*l).(nodeinfo.MissHandler); ok {
-			handler.Missed(from)
-		}
+		(*l).Missed(from)
 	}
 	h.subscribers.endAll(ErrMissed)
 }
@@ -126,11 +106,7 @@ func (h *hub) listens() bool {
 		return true
 	}
 	l := h.listener.Load()
-	if l == nil {
-		return false
-	}
-	server, knows := (*l).(interface{ HasSubscribers() bool })
-	return !knows || server.HasSubscribers()
+	return l != nil && (*l).HasSubscribers()
 }
 
 // Wants implements fsm.Observer. It combines what the server and the subscribers need.
@@ -144,7 +120,7 @@ func (h *hub) Wants() (w fsm.Wants) {
 
 // Applied implements fsm.Observer.
 func (h *hub) Applied(e *fsm.Effects) {
-	if index := e.Internal.LastMessage; index != 0 {
+	if index := e.LastMessage; index != 0 {
 		h.group.OrderDeliveries(index)
 	}
 	if o := h.observer.Load(); o != nil {
@@ -153,7 +129,7 @@ func (h *hub) Applied(e *fsm.Effects) {
 	for _, m := range e.Messages {
 		h.subscribers.publish(m)
 		if m.LocalOnly {
-			h.broadcast(nodeinfo.EncodeMessage(m))
+			h.send(nodeinfo.EncodeMessage(m))
 		}
 	}
 }
@@ -173,12 +149,8 @@ func (n *Node) Observe(o fsm.Observer) { n.hub.observer.Store(&o) }
 func (n *Node) Listen(h nodeinfo.BroadcastHandler) { n.hub.listener.Store(&h) }
 
 // Broadcast sends a message to all other nodes outside the log, without waiting. Each node receives the message at most
-// once, and receives the messages of one sender in order.
-func (n *Node) Broadcast(message []byte) { n.hub.broadcast(message) }
-
-// BroadcastFromClient is like Broadcast for a message published by a local client. It also delivers the message to
-// embedded subscribers.
-func (n *Node) BroadcastFromClient(message []byte) {
+// once, and receives the messages of one sender in order. Embedded subscribers get a published message too.
+func (n *Node) Broadcast(message []byte) {
 	n.hub.subscribers.publishEncoded(message)
 	n.hub.send(message)
 }

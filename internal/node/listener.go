@@ -30,7 +30,7 @@ func listenTCP(cfg Config) (raftnode.Transport, error) {
 		return nil, err
 	}
 	if cfg.PeerCerts != nil {
-		cfg.PeerCerts.Internal().UseForPeers()
+		cfg.PeerCerts.UseForPeers()
 	}
 	tcp := transport.NewTCP(ln, transport.Protection{
 		TLS:     cfg.PeerTLS,
@@ -38,9 +38,9 @@ func listenTCP(cfg Config) (raftnode.Transport, error) {
 		Secrets: cfg.Secrets,
 		Logger:  cfg.Logger.Named("raft"),
 	})
-	tcp.Internal().SetNetwork(via)
+	tcp.SetNetwork(via)
 	if cfg.tlsSettled {
-		tcp.Internal().SettleTLS()
+		tcp.SettleTLS()
 	}
 	return tcp, nil
 }

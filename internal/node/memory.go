@@ -47,7 +47,7 @@ func (c Config) stateMemory() fsm.Options {
 		BufferBytes:     c.bufferBytes(),
 		MemTableBytes:   c.stateMemTable(),
 		OpenTables:      openTables(openFilesMax()),
-		Internal:        c.Sizes,
+		Sizes:           c.Sizes,
 	}
 }
 

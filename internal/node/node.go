@@ -72,7 +72,7 @@ type Node struct {
 
 	// Created by Load, and nil until then.
 	log        *raftlog.Log
-	group      *raftnode.Internal
+	group      *raftnode.Group
 	versions   *versions
 	requests   *request.Executor
 	lane       *lane.Lane
@@ -206,9 +206,6 @@ func (n *Node) Err() error { return oneline.Error(n.marker.runFailed(n.space.Exp
 // Requests returns the request executor. It is nil before Load.
 func (n *Node) Requests() *request.Executor { return n.requests }
 
-// CatchUp returns the tracker that knows how far the node lags behind its cluster.
-func (n *Node) CatchUp() *catchup.Tracker { return n.catchUp }
-
 // Current reports whether the node is up to date and healthy, and so can accept relayed clients.
 func (n *Node) Current() bool {
 	return n.catchUp.Current() && n.group.Corrupt() == "" && !n.IsClosing()
@@ -238,7 +235,7 @@ func (n *Node) Raft(ctx context.Context, args [][]byte) resp.Reply {
 func (n *Node) Table() *command.Table { return n.table }
 
 // HasSecret reports whether the cluster has a secret that joining nodes must prove.
-func (n *Node) HasSecret() bool { return n.cfg.Secrets.Internal().HasSecret() }
+func (n *Node) HasSecret() bool { return n.cfg.Secrets.HasSecret() }
 
 // Version returns the cluster version, which determines how the state machine executes commands.
 func (n *Node) Version() uint32 { return n.state.Version() }

@@ -32,7 +32,7 @@ func (s *recordingSubscriber) Receive(m fsm.Message) (bool, error) {
 // countingPeers counts the messages that are sent to other nodes.
 type countingPeers struct{ broadcasts, notices int }
 
-func (p *countingPeers) BroadcastNumbered([]byte) (run, number uint64) {
+func (p *countingPeers) Broadcast([]byte) (run, number uint64) {
 	p.broadcasts++
 	return 1, uint64(p.broadcasts)
 }
@@ -52,7 +52,7 @@ func TestHub(t *testing.T) {
 	h.publish(message("own"))
 	h.Heard(2, [][]byte{nodeinfo.EncodeMessage(message("peer"))})
 	h.Applied(&fsm.Effects{Messages: []fsm.Message{message("logged"), local}})
-	h.broadcast([]byte{nodeinfo.MessageAboutSubscriptions})
+	h.send([]byte{nodeinfo.MessageAboutClaims})
 	if got := strings.Join(s.texts, " "); got != "own peer logged local" || *peers != (countingPeers{2, 1}) {
 		t.Errorf("received %q, sent %+v", got, *peers)
 	}
@@ -115,9 +115,9 @@ func TestOrderOfSubstitutes(t *testing.T) {
 
 // fakeCluster is the group and the state of versions.
 type fakeCluster struct {
-	*raftnode.Internal // nil: the other methods are not called
-	members            []raftnode.Member
-	version            uint32
+	*raftnode.Group // nil: the other methods are not called
+	members         []raftnode.Member
+	version         uint32
 }
 
 func (c *fakeCluster) Members() []raftnode.Member { return c.members }

@@ -96,7 +96,7 @@ func (r *reporter) status(timeout time.Duration) (s nodeinfo.Status, hasProgress
 	s.FSM = state.stats
 	s.AppliedTerm = state.appliedTerm
 	s.DurableIndex = state.durable
-	s.Internal.Outdated = !fresh
+	s.Outdated = !fresh
 	return s, r.leading() && r.addProgress(s.Members, timeout) == nil
 }
 
@@ -169,26 +169,26 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.Space = r.group.Space().String()
 	s.NodeSpace = r.space.Level().String()
 	s.FreeDisk, s.MinFreeDisk = r.space.Bytes()
-	s.Internal.Queued, s.Internal.Dropped = r.lane.Counts()
-	s.Internal.StuckEntry = r.stuckEntry()
+	s.Queued, s.Dropped = r.lane.Counts()
+	s.StuckEntry = r.stuckEntry()
 	s.Archive = g.archive
 	s.RestoreAwaits = r.awaited()
-	s.Internal.Restore = r.restore
+	s.Restore = r.restore
 	s.StopAwaits = r.group.StopAwaits()
-	s.Internal.Health = r.group.Health()
-	s.Internal.Recent = r.recent.count()
-	s.Internal.Health.KeepsPace = s.Internal.Health.KeepsPace && r.catchUp.CaughtUp() // until then it is loading
-	s.Internal.Halt = r.group.Halt().Describe()
-	s.Internal.PowerWait = r.group.AwaitedVotes()
-	s.Internal.Conflict = r.group.Conflict()
-	if claimant, found := r.group.Claimant(); found && s.Internal.Halt == "" {
-		s.Internal.Conflict = fmt.Sprintf("A process connects as %v, which is not the address of that member, with "+
+	s.Health = r.group.Health()
+	s.Recent = r.recent.count()
+	s.Health.KeepsPace = s.Health.KeepsPace && r.catchUp.CaughtUp() // until then it is loading
+	s.Halt = r.group.Halt().Describe()
+	s.PowerWait = r.group.AwaitedVotes()
+	s.Conflict = r.group.Conflict()
+	if claimant, found := r.group.Claimant(); found && s.Halt == "" {
+		s.Conflict = fmt.Sprintf("A process connects as %v, which is not the address of that member, with "+
 			"acknowledged writes that this cluster lacks. Either the member has moved, or the process is a clone.",
 			claimant)
 	}
-	s.Internal.Unverified = r.group.Unverified()
+	s.Unverified = r.group.Unverified()
 	// A node that gets no entries has nothing to ship, which says nothing about the writes of the others.
-	if s.Archive.State == nodeinfo.ArchiveShipping && (s.Leader == 0 || s.Internal.Health.CutOff) {
+	if s.Archive.State == nodeinfo.ArchiveShipping && (s.Leader == 0 || s.Health.CutOff) {
 		s.Archive.State = nodeinfo.ArchiveStandby
 	}
 	return s

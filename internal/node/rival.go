@@ -103,14 +103,14 @@ func supersedes(a inquiry.Answer, own history.Copy) bool {
 		return other.Installation == own.Installation
 	}
 	descends := a.Parent.ClusterID == own.Cluster || a.Parent.Supersedes == own.Cluster ||
-		slices.Contains(a.Roster().Internal.Ancestors, own.Cluster)
+		slices.Contains(a.Roster().Ancestors, own.Cluster)
 	return descends && listsMember(a, own.Holder.Addr)
 }
 
 // hasServed reports whether the answering cluster may have taken writes. Initial members that were restored
 // individually are not quarantined, but recording an incarnation takes a majority.
 func hasServed(a inquiry.Answer) bool {
-	return a.State == inquiry.Member && a.Quarantine == nil && len(a.Roster().Internal.Incarnations) > 0
+	return a.State == inquiry.Member && a.Quarantine == nil && len(a.Roster().Incarnations) > 0
 }
 
 func listsMember(a inquiry.Answer, addr string) bool {

@@ -22,7 +22,7 @@ func (c *Config) loadRollover() {
 	}
 	c.tlsSettled = record.TLSSettled
 	if c.SecretRollover {
-		c.Secrets = c.Secrets.Internal().WithRollover(record.Secrets)
+		c.Secrets = c.Secrets.WithRollover(record.Secrets)
 	}
 }
 
@@ -33,8 +33,8 @@ func (n *Node) newRollover() (run task, awaited func() string) {
 		return func(context.Context) {}, func() string { return "" }
 	}
 	keeper := &rollover.Keeper{
-		Transport:     tcp.Internal(),
-		Secrets:       n.cfg.Secrets.Internal(),
+		Transport:     tcp,
+		Secrets:       n.cfg.Secrets,
 		StoresSecrets: n.cfg.SecretRollover,
 		File:          n.dir.Path(datadir.RolloverFile),
 		Others:        n.otherNodes,
@@ -74,7 +74,7 @@ func (n *Node) otherNodes() (others []rollover.Node, known bool) {
 // PeerTLS returns Config.PeerTLS as it was last set.
 func (n *Node) PeerTLS() transport.TLSMode {
 	if tcp, ok := n.peers.(*transport.TCP); ok {
-		return tcp.Internal().TLSMode()
+		return tcp.TLSMode()
 	}
 	return transport.TLSOff
 }
@@ -82,6 +82,6 @@ func (n *Node) PeerTLS() transport.TLSMode {
 // SetPeerTLS changes Config.PeerTLS. It cannot turn TLS on or off.
 func (n *Node) SetPeerTLS(mode transport.TLSMode) {
 	if mode != transport.TLSOff && n.PeerTLS() != transport.TLSOff {
-		n.peers.(*transport.TCP).Internal().SetTLSMode(mode)
+		n.peers.(*transport.TCP).SetTLSMode(mode)
 	}
 }

@@ -30,7 +30,7 @@ type shardNode struct {
 	view    func() *shard.View
 
 	// Set by Load before it starts the link.
-	group    *raftnode.Internal
+	group    *raftnode.Group
 	log      *raftlog.Log
 	waits    request.Waits
 	requests *request.Executor
@@ -123,7 +123,7 @@ func (s *shardNode) Describe() shard.Report {
 		Version: s.Version(),
 		Halted:  s.group.Halt() != nil,
 
-		LastMessage: s.state.Settings().Internal.LastMessage,
+		LastMessage: s.state.Settings().LastMessage,
 	}
 	for _, m := range s.reporter.members(v.Leader) {
 		r.Members = append(r.Members, shard.Member{

@@ -21,7 +21,7 @@ type repairNode struct {
 	self        uint64
 	parent      datadir.Parent
 	state       *replica.Replica
-	group       *raftnode.Internal
+	group       *raftnode.Group
 	quarantine  *quarantine.Keeper
 	rand        func() uint64
 }
@@ -35,7 +35,7 @@ func (r repairNode) MayDisplaceHome() bool { return r.mayDisplace }
 
 func (r repairNode) Placement() *slots.Placement {
 	if o := r.state.Ownership(); o != nil {
-		return o.Internal.Placement
+		return o.Placement
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func (r repairNode) Measure(set slots.Set) (fsm.Size, error) {
 }
 
 // connectRepairer lets the node take part in repairs. It returns nil if the node can never be a shard.
-func (n *Node) connectRepairer(group *raftnode.Internal) request.Repairer {
+func (n *Node) connectRepairer(group *raftnode.Group) request.Repairer {
 	if n.link == nil {
 		return nil
 	}

@@ -27,7 +27,7 @@ func (n *Node) newLink() *link.Link {
 	return link.New(link.Config{
 		Options: *n.cfg.Shards,
 		Node:    n.shard,
-		Network: copyFence{tcp.Internal(), inquiry.NewAsker(tcp), n.dir, n.cfg.Installation, n.isUnrepairedCopy},
+		Network: copyFence{tcp, inquiry.NewAsker(tcp), n.dir, n.cfg.Installation, n.isUnrepairedCopy},
 		NodeID:  n.id.NodeID,
 		Group:   n.id.ClusterID,
 		Addr:    n.cfg.RaftAdvertise,

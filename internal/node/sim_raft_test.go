@@ -191,7 +191,7 @@ func (n *simNode) checkLog() {
 
 // checkApplied checks state machine safety for the entries that the node has applied since the last call.
 func (n *simNode) checkApplied() {
-	r, applied := n.w.raft, n.node.group.Internal().Applied()
+	r, applied := n.w.raft, n.node.group.Applied()
 	for index := n.checked.applied + 1; index <= applied; index++ {
 		term := n.termAt(index)
 		if term <= r.lostTerm { // also if the entry came within a snapshot
@@ -264,7 +264,7 @@ func (w *world) checkLeases() {
 				n.id, left, term, w.raft.lastTerm)
 		}
 		isFree := func(o *simNode) bool {
-			return o != n && o.up() && !o.replaced && !o.node.group.Internal().StepWithholdsVote()
+			return o != n && o.up() && !o.replaced && !o.node.group.StepWithholdsVote()
 		}
 		if !slices.ContainsFunc(w.nodes, isFree) {
 			continue

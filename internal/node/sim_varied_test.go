@@ -87,9 +87,9 @@ func (w *world) variedCalls(n *simNode, number string) []fsm.Call {
 			"db0-maxmemory-policy", "noeviction", "db2-maxmemory-policy", "noeviction")}
 	}
 	var victims []fsm.EvictionCandidate
-	if m := n.node.Memory(); n.node.Leading() && m.Internal.Excess > 0 {
+	if m := n.node.Memory(); n.node.Leading() && m.Excess > 0 {
 		var err error
-		if victims, err = n.node.state.EvictionCandidates(&w.varied.cursor, w.rnd.Uint64(), m.Internal.Excess,
+		if victims, err = n.node.state.EvictionCandidates(&w.varied.cursor, w.rnd.Uint64(), m.Excess,
 			512); err != nil {
 			w.fail("%v", err)
 		}

@@ -41,7 +41,7 @@ func (n *Node) leaveEndpoints() {
 	if !ok || n.group.Err() != nil {
 		return
 	}
-	if err := n.dir.LeaveEndpoints(tcp.Internal().LastEndpoints(), n.platform.wall()); err != nil {
+	if err := n.dir.LeaveEndpoints(tcp.LastEndpoints(), n.platform.wall()); err != nil {
 		n.cfg.Logger.Warn("failed to store the addresses of the other nodes", zap.Error(err))
 	}
 }
@@ -49,6 +49,6 @@ func (n *Node) leaveEndpoints() {
 // takeEndpoints passes the addresses saved by leaveEndpoints to the transport.
 func (n *Node) takeEndpoints() {
 	if tcp, ok := n.peers.(*transport.TCP); ok {
-		tcp.Internal().HintEndpoints(n.dir.TakeEndpoints(n.platform.wall()))
+		tcp.HintEndpoints(n.dir.TakeEndpoints(n.platform.wall()))
 	}
 }

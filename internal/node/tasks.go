@@ -70,7 +70,7 @@ func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, sn
 		n.checkPlacement,
 		n.auditor.onceCleared(n.warmCache),
 		func(context.Context) { n.life.awaitFailure(g.Fail) },
-		func(ctx context.Context) { n.catchUp.Run(ctx, g.Internal(), cfg.HeartbeatInterval) },
+		func(ctx context.Context) { n.catchUp.Run(ctx, g, cfg.HeartbeatInterval) },
 		n.auditor.onceCleared(func(ctx context.Context) {
 			n.catchUp.AwaitLoaded(ctx) // a snapshot may be about to replace the state
 			scrub.runOnce()
@@ -92,7 +92,7 @@ func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, sn
 			}
 		}),
 		every(disk.RenewInterval, reclaimer.RenewSnapshot),
-		every(disk.MeasureInterval, func() { state.Machine().Internal().Tick(n.space.Available()) }),
+		every(disk.MeasureInterval, func() { state.Machine().Tick(n.space.Available()) }),
 		func(ctx context.Context) { n.space.Run(ctx, n.diskDemand, g.EvictSnapshots, n.releaseCheckpoints) },
 	}
 }
@@ -135,7 +135,7 @@ func (n *Node) mayBuildIndexes() bool {
 
 // reportReads sends a follower's read samples to the leader, which uses them to choose keys to evict.
 func (n *Node) reportReads() {
-	if samples := n.state.Machine().Internal().TakeReads(!n.Leading()); len(samples) > 0 {
+	if samples := n.state.Machine().TakeReads(!n.Leading()); len(samples) > 0 {
 		n.group.HintLeader(samples)
 	}
 }
@@ -147,7 +147,7 @@ func (n *Node) expireDue() bool {
 
 func (n *Node) loadExpired(limit int, waitMax time.Duration) (ready int, waited time.Duration) {
 	now, _ := n.group.LogTime()
-	ready, nanos := n.state.Machine().Internal().LoadExpired(now, limit, int64(waitMax))
+	ready, nanos := n.state.Machine().LoadExpired(now, limit, int64(waitMax))
 	return ready, time.Duration(nanos)
 }
 
@@ -157,10 +157,10 @@ func (n *Node) loadExpired(limit int, waitMax time.Duration) (ready int, waited 
 func (n *Node) warmCache(ctx context.Context) {
 	go every(time.Second, func() {
 		if n.catchUp.CaughtUp() {
-			n.state.Machine().Internal().WarmInfos(n.bulk.Take)
+			n.state.Machine().WarmInfos(n.bulk.Take)
 		}
 	})(ctx)
 	for await.Receive(ctx, n.state.Cold()) && n.catchUp.AwaitLoaded(ctx) {
-		go func() { n.state.Machine().Internal().WarmCache(n.bulk.Take) }()
+		go func() { n.state.Machine().WarmCache(n.bulk.Take) }()
 	}
 }

@@ -64,7 +64,7 @@ func (s *stall) end(now time.Duration) time.Duration {
 // and must be safe for concurrent use.
 func (n *Node) Time(note func(event nodeinfo.Event, took time.Duration)) { n.timings.to.Store(&note) }
 
-// Stalls is raftnode.Internal.Stalls. It may be called before the node has opened its data.
+// Stalls is raftnode.Stalls. It may be called before the node has opened its data.
 func (n *Node) Stalls(wait time.Duration) phase.Times {
 	if !await.IsClosed(n.Opened()) {
 		return phase.Times{}

@@ -55,7 +55,7 @@ func (n *Node) Synced() func() bool {
 func (n *Node) Durable() uint64 { return n.group.Durable() }
 
 // Published returns the last entry that readers see, and the highest key version after it.
-func (n *Node) Published() (index, version uint64) { return n.state.Machine().Internal().Published() }
+func (n *Node) Published() (index, version uint64) { return n.state.Machine().Published() }
 
 // LastWrite returns the last write in the log, but at least after and the last entry that was truncated.
 func (n *Node) LastWrite(after uint64) uint64 {

@@ -24,15 +24,14 @@
 //	threshold := dynamic.LongPipeline.Get(c.Config.Settings)
 //
 // If a component must react to a change, add a Watch to its constructor (see recorder.New), or to watchSettings in
-// server/parameters.go. To reach a component below the server, let the Watch call a new method of redoubt.Internal,
-// which is not public API.
+// server/parameters.go. To reach a component below the server, let the Watch call a new method of server.Engine.
 //
 // # Adding a startup-only setting
 //
 //  1. Add a [Setting] to its group in a declare_*.go file. The value types and ranges are in value.go.
 //  2. Point its Value at a new field of the struct whose owner reads it: [Node] for package daemon (see stop-wait),
-//     Options in internal/node/config.go for the node, or internalOptions in server/options.go for the server. A
-//     declaration reaches the last two as n.Config.Internal and n.Server.Internal.
+//     Options in internal/node/config.go for the node, or Config in server/options.go for the server. A
+//     declaration reaches the last two through n.Config and n.Server.
 //  3. Set InConfig to immutable if CONFIG GET should show it, and PerNode if its value differs between nodes.
 //
 // # Adding a setting that affects a logged command
@@ -48,7 +47,7 @@
 //
 //  1. Add a gate in internal/cluster/gate. Older nodes cannot apply the setting, so it must be rejected below that
 //     cluster version, both in command.HasSetting and in storeSettings (server/internal/commands/config).
-//  2. Add a field to Settings.Internal in fsm/internal/keyspace. Persist it (meta.go, keyspace.go) and hash it
+//  2. Add a field to Settings in fsm/internal/keyspace. Persist it (meta.go, keyspace.go) and hash it
 //     (digest.go). Its zero value must leave behaviour and the hash unchanged, so that old logs replay identically.
 //  3. Handle its name in SettingValue and setSetting (internal/command/settings.go), and add it to unsetChecks: its
 //     zero value means "never set".

@@ -68,10 +68,10 @@ func Load(in Input) (*Node, error) {
 
 func loadWith(f file, in Input) (*Node, error) {
 	n := &Node{Env: in.Env, file: f, toolFlags: in.ToolFlags}
-	n.Config.Internal.Env = in.Env
-	n.Config.Internal.Sizes = in.Sizes
-	n.Server.Internal.Env = in.Env
-	n.Server.Internal.Sizes = in.Sizes
+	n.Config.Env = in.Env
+	n.Config.Sizes = in.Sizes
+	n.Server.Env = in.Env
+	n.Server.Sizes = in.Sizes
 	n.Server.File = n.file.name
 	n.Server.Parameters = make(map[string]string)
 	maps.Copy(n.Server.Parameters, n.file.parameters)

@@ -36,7 +36,7 @@ func (n *Node) PeerCerts(log *zap.Logger) (*wire.Certs, error) {
 // Secrets returns the cluster secrets for a tool, or nil if there are none. log may be nil.
 func (n *Node) Secrets(log *zap.Logger) (*wire.Secrets, error) {
 	secrets, err := n.NodeSecrets(log)
-	if !secrets.Internal().HasSecret() {
+	if !secrets.HasSecret() {
 		return nil, err
 	}
 	return secrets, err

@@ -100,7 +100,7 @@ func TestNodesGenerateOneSecret(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-		return secrets.Internal().Used()[0]
+		return secrets.Used()[0]
 	}
 	found := make([]string, 8)
 	var starting sync.WaitGroup

@@ -58,7 +58,7 @@ func (s *Sweep) apply(r *Record, tx *fsm.Txn) error {
 		return errNotUnited
 	}
 	for _, id := range s.Ended {
-		if session, _ := tx.Session(id.Key); session != nil && session.Internal.Born == id.Born {
+		if session, _ := tx.Session(id.Key); session != nil && session.Born == id.Born {
 			tx.DropSession(id.Key)
 		}
 	}
@@ -132,7 +132,7 @@ func (s *CopyLibraries) apply(r *Record, tx *fsm.Txn) error {
 // importPiece stores a piece of a move.
 func (r *Record) importPiece(tx *fsm.Txn, arriving slots.Range, piece []byte) error {
 	if r.Map.HomeCatalog {
-		return tx.Internal().ImportUnited(arriving, piece, r.Self == Home)
+		return tx.ImportUnited(arriving, piece, r.Self == Home)
 	}
 	return tx.Import(arriving, piece)
 }

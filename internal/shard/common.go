@@ -28,11 +28,11 @@ func CommonSettings(s fsm.Settings) Settings {
 		Packing:      s.Packing,
 		Events:       s.Events,
 		Instructions: s.Instructions,
-		Approximates: s.Internal.Approximates,
+		Approximates: s.Approximates,
 		EverySec:     s.Fsync == fsm.FsyncEverySec,
 	}
 	for db := range c.Databases {
-		c.Databases[db] = s.Internal.Limits.Of(db)
+		c.Databases[db] = s.Limits.Of(db)
 	}
 	return c
 }
@@ -42,11 +42,11 @@ func (c Settings) into(s fsm.Settings) fsm.Settings {
 	s.Packing = c.Packing
 	s.Events = c.Events
 	s.Instructions = c.Instructions
-	s.Internal.Approximates = c.Approximates
+	s.Approximates = c.Approximates
 	s.Fsync = fsm.FsyncAlways
 	s.Chosen = ^uint32(0)
 	for db, limit := range c.Databases {
-		s.Internal.Limits.Set(db, limit)
+		s.Limits.Set(db, limit)
 	}
 	if c.EverySec {
 		s.Fsync = fsm.FsyncEverySec

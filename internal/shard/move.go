@@ -98,7 +98,7 @@ func (s *Open) apply(r *Record, tx *fsm.Txn) error {
 		return errOpened
 	case s.Version != tx.Version():
 		return ErrVersion
-	case !tx.Internal().HasRoomFor(s.Bytes, s.Expiring):
+	case !tx.HasRoomFor(s.Bytes, s.Expiring):
 		return ErrFull
 	}
 	if err := checkQuiet(tx); err != nil {
@@ -202,7 +202,7 @@ func (s *Ready) apply(r *Record, tx *fsm.Txn) error {
 		return errMissing
 	}
 	// Both the slots and the target may have grown since Open.
-	if tx.Version() >= gate.RoomForMoves && !tx.Internal().HasRoomFor(s.Size.Bytes, s.Size.Expires == s.Size.Rows) {
+	if tx.Version() >= gate.RoomForMoves && !tx.HasRoomFor(s.Size.Bytes, s.Size.Expires == s.Size.Rows) {
 		return ErrFull
 	}
 	r.In.Phase = Readied
@@ -233,7 +233,7 @@ func (s *Leave) apply(r *Record, tx *fsm.Txn) error {
 	r.Out.Time = tx.Now()
 	r.Out.Version = tx.HighestVersion()
 	if tx.Version() >= gate.RisingTime {
-		r.Out.Timestamp = tx.Internal().Timestamp(0)
+		r.Out.Timestamp = tx.Timestamp(0)
 	}
 	r.Owned = r.Owned.Without(s.Range.Set())
 	r.Purged = fsm.PurgeCursorAt(s.Range.First)
@@ -280,7 +280,7 @@ func (s *Settle) apply(r *Record, tx *fsm.Txn) error {
 		r.Owned = r.Owned.Union(in.Range.Set())
 		tx.SetHidden(fsm.Size{})
 		tx.RaiseVersion(s.Version)
-		tx.Internal().AdoptTimestamp(s.Timestamp)
+		tx.AdoptTimestamp(s.Timestamp)
 	}
 	return nil
 }

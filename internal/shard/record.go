@@ -61,7 +61,7 @@ type Outgoing struct {
 	Range     slots.Range
 	Time      int64   `json:",omitempty"` // the source's log time at Gone
 	Version   uint64  `json:",omitempty"` // the highest key version at Gone
-	Timestamp int64   `json:",omitempty"` // at Gone: see fsm.Internal.Timestamp
+	Timestamp int64   `json:",omitempty"` // at Gone: see fsm.Timestamp
 	Problem   Problem `json:",omitzero"`  // the reason for Kept
 }
 
@@ -158,7 +158,7 @@ func (r *Record) store(tx *fsm.Txn) {
 	o := &fsm.Ownership{Served: r.Owned, Suspended: r.Suspended}
 	if old := tx.Ownership(); old != nil {
 		o.Flushed = old.Flushed
-		o.Internal = old.Internal
+		o.Rule = old.Rule
 	}
 	r.Map.strip(tx.Version())
 	r.storePlacement(tx, o)

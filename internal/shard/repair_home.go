@@ -81,7 +81,7 @@ func misfit(tx *fsm.Txn, p *slots.Placement) string {
 	if p == nil && tx.UsesOtherDatabases() {
 		return "the shards use only database 0, and this home has keys in others"
 	}
-	if found := tx.Internal().OverlappingIndexes(p); len(found) > 0 {
+	if found := tx.OverlappingIndexes(p); len(found) > 0 {
 		return fmt.Sprintf("the search index %.100q of this home covers keys that are spread", found[0].Name)
 	}
 	return ""

@@ -43,7 +43,7 @@ func (s *Spread) apply(r *Record, tx *fsm.Txn) error {
 	if err := CheckPlacement(p); err != nil {
 		return err
 	}
-	if found := tx.Internal().OverlappingIndexes(p); len(found) > 0 {
+	if found := tx.OverlappingIndexes(p); len(found) > 0 {
 		return refusef("the search index %.100q covers keys that would be spread", found[0].Name)
 	}
 	if s.Enable != nil {
@@ -71,7 +71,7 @@ func (s *Spread) prepare(r *Record, tx *fsm.Txn) (ready bool, _ error) {
 	case hasAll:
 		return true, nil
 	}
-	found, done := tx.Internal().Propose(&s.Placement)
+	found, done := tx.Propose(&s.Placement)
 	if found {
 		return false, refusef("the home has keys that would be spread: delete them, or first move all slots to it")
 	}
@@ -112,7 +112,7 @@ func CheckVersion(command string, needed uint32, id ID, version uint32) error {
 
 // storePlacement updates an ownership to the map's placement rule, once that is safe.
 func (r *Record) storePlacement(tx *fsm.Txn, o *fsm.Ownership) {
-	rule := &o.Internal
+	rule := &o.Rule
 	switch p := r.Map.Placement; {
 	case p.Equal(rule.Placement):
 	case r.Suspended: // the map may be a successor's, which does not describe these rows
@@ -125,8 +125,8 @@ func (r *Record) storePlacement(tx *fsm.Txn, o *fsm.Ownership) {
 }
 
 func (r *Record) setRule(o *fsm.Ownership, p *slots.Placement) {
-	o.Internal.Placement = p
-	o.Internal.IsHome = p != nil && r.Self == Home
-	o.Internal.Proposed = nil
-	o.Internal.Searched = 0
+	o.Placement = p
+	o.IsHome = p != nil && r.Self == Home
+	o.Proposed = nil
+	o.Searched = 0
 }

@@ -88,7 +88,7 @@ func execute(tx *fsm.Txn, step Step) error {
 	switch {
 	case r == nil && !founds:
 		return ErrOff
-	case r == nil && tx.Internal().Replication().IsInUse():
+	case r == nil && tx.Replication().IsInUse():
 		return refusef("sharding cannot be turned on while replicate-for or the write fence is set")
 	case r == nil:
 		r = new(Record)

@@ -53,16 +53,16 @@ func (d *durableIndex) addTo(b *pebble.Batch) error {
 
 // Durable returns the durable index and the last write as a Timeline without epochs, and whether they still need to be
 // stored.
-func (l *Internal) Durable() (t history.Timeline, dirty bool) {
-	d := &l.log.durable
+func (l *Log) Durable() (t history.Timeline, dirty bool) {
+	d := &l.durable
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return history.Timeline{Durable: d.index, LastWrite: d.lastWrite}, d.dirty
 }
 
 // AdvanceDurable records that a majority has synced an entry. No write up to that entry may follow lastWrite.
-func (l *Internal) AdvanceDurable(index uint64, lastWrite history.Write) {
-	d := &l.log.durable
+func (l *Log) AdvanceDurable(index uint64, lastWrite history.Write) {
+	d := &l.durable
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if index > d.index {
@@ -71,30 +71,30 @@ func (l *Internal) AdvanceDurable(index uint64, lastWrite history.Write) {
 }
 
 // StoreDurable stores the result of Durable without waiting for an append.
-func (l *Internal) StoreDurable() error {
+func (l *Log) StoreDurable() error {
 	b := l.store.db.NewBatch()
 	defer b.Close()
-	if err := l.log.durable.addTo(b); err != nil || b.Empty() {
+	if err := l.durable.addTo(b); err != nil || b.Empty() {
 		return err
 	}
 	return l.store.commit(b)
 }
 
 // AcceptedLoss reports whether Open actually relied on Options.AcceptLoss, as opposed to the option merely being set.
-func (l *Internal) AcceptedLoss() bool { return l.log.shortened }
+func (l *Log) AcceptedLoss() bool { return l.shortened }
 
 func isEvent(e *pb.Entry) bool {
 	return e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 && e.GetData()[0] == history.EntryKind
 }
 
 // Events is Log.Changes for the entries with a history.Event.
-func (l *Internal) Events(after uint64) []uint64 { return l.log.tracked(&l.log.events, after) }
+func (l *Log) Events(after uint64) []uint64 { return l.tracked(&l.events, after) }
 
 // LastWrite returns the last write among the entries in (after, last], or zero. writeIn returns zero for an entry
 // without a write. An entry that cannot be read counts as a write without a time.
-func (l *Internal) LastWrite(after, last uint64, writeIn func(*pb.Entry) history.Write) history.Write {
+func (l *Log) LastWrite(after, last uint64, writeIn func(*pb.Entry) history.Write) history.Write {
 	for index := last; index > after; index-- {
-		entries, err := l.log.Entries(index, index+1, 0)
+		entries, err := l.Entries(index, index+1, 0)
 		if err != nil {
 			return history.Write{Index: index}
 		}
@@ -106,15 +106,15 @@ func (l *Internal) LastWrite(after, last uint64, writeIn func(*pb.Entry) history
 }
 
 // MarkConflict durably records that this log contradicts that of a leader. The mark is permanent.
-func (l *Internal) MarkConflict(why string) error {
+func (l *Log) MarkConflict(why string) error {
 	return l.notes.setMark(keyConflict, why, "the log contradicts that of the leader")
 }
 
 // Conflict returns the reason that MarkConflict has recorded, or "".
-func (l *Internal) Conflict() string { return l.notes.mark(keyConflict) }
+func (l *Log) Conflict() string { return l.notes.mark(keyConflict) }
 
 // Evidence returns what SetEvidence has recorded.
-func (l *Internal) Evidence() (e history.Evidence, _ error) {
+func (l *Log) Evidence() (e history.Evidence, _ error) {
 	encoded, err := l.store.get(logKey(keyEvidence))
 	if err != nil || encoded == nil {
 		return e, err
@@ -124,7 +124,7 @@ func (l *Internal) Evidence() (e history.Evidence, _ error) {
 }
 
 // SetEvidence durably records why the node is halted, together with the durable index that the evidence relies on.
-func (l *Internal) SetEvidence(e history.Evidence) error {
+func (l *Log) SetEvidence(e history.Evidence) error {
 	encoded, err := json.Marshal(e)
 	if err == nil {
 		err = l.StoreDurable()

@@ -29,7 +29,7 @@ const (
 	keyStarts    = 's' // how often a node has started on this log
 	keyCopy      = 'd' // why this directory counts as a copy
 	keyLost      = 'l' // see Log.Incomplete
-	keyPromise   = 'v' // see Internal.SetPromise; releases up to 0.9.0 ignore it
+	keyPromise   = 'v' // see SetPromise; releases up to 0.9.0 ignore it
 	keyDurable   = 'u' // see durableIndex; likewise
 	keyEvidence  = 'e' // a history.Evidence
 	keyConflict  = 'f' // why this log contradicts that of a leader
@@ -66,7 +66,7 @@ type Log struct {
 	conf      *pb.ConfState
 
 	acceptLoss bool
-	shortened  bool     // see Internal.AcceptedLoss
+	shortened  bool     // see AcceptedLoss
 	damaged    []uint64 // indexes of entries that have lost their data, if acceptLoss is set: see Recover
 
 	ackMu await.Mutex // orders writes that move the durable end of the log with their records in acked
@@ -78,7 +78,7 @@ type Log struct {
 	tail      tailCache
 	size      logSize
 	changes   []uint64 // see Changes; it may include indexes that were removed from either end of the log
-	events    []uint64 // see Internal.Events; likewise
+	events    []uint64 // see Events; likewise
 	lostUntil uint64   // see Incomplete
 }
 

@@ -10,7 +10,7 @@ import (
 // connected from, and those reported by other nodes. Endpoints are only hints; the handshake verifies who answered.
 
 // Endpoints returns the endpoints of the connected peers, by address.
-func (t Internal) Endpoints() map[string]string {
+func (t *TCP) Endpoints() map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := make(map[string]string, len(t.peers))
@@ -23,10 +23,10 @@ func (t Internal) Endpoints() map[string]string {
 }
 
 // LastEndpoints returns the last known endpoints of all nodes, also those of other groups. It works after Close.
-func (t Internal) LastEndpoints() map[string]string { return t.dialer.Endpoints() }
+func (t *TCP) LastEndpoints() map[string]string { return t.dialer.Endpoints() }
 
 // HintEndpoints adds candidate endpoints for addresses. Disconnected peers are redialled immediately.
-func (t Internal) HintEndpoints(endpoints map[string]string) {
+func (t *TCP) HintEndpoints(endpoints map[string]string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	isNew := map[string]bool{}

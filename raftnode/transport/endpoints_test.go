@@ -39,7 +39,7 @@ func TestDialBack(t *testing.T) {
 			sender.Send(2, transport.Control, []byte("frame"))
 			return process.received() > 0
 		})
-		if got := sender.Internal().Endpoints()[advertised]; got != ln.Addr().String() {
+		if got := sender.Endpoints()[advertised]; got != ln.Addr().String() {
 			t.Errorf("the process at %s is reached at %q", ln.Addr(), got)
 		}
 		ln.Close()

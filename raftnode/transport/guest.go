@@ -112,7 +112,7 @@ func (g *Guest) Pipe() (conn net.Conn, carry func(ctx context.Context), err erro
 	if g.t.relays.full() {
 		return nil, nil, errRelaysMax
 	}
-	ours, conn, err := g.t.Internal().Network().Pair()
+	ours, conn, err := g.t.Network().Pair()
 	if err != nil {
 		return nil, nil, fmt.Errorf("connection for a guest: %w", err)
 	}

@@ -79,17 +79,20 @@ type Hello struct {
 	Knows  uint64 `json:",omitempty"`
 	// RollCall indicates that the sender answers the roll calls of nodes that want to stop.
 	RollCall bool `json:",omitempty"`
-	// Internal is not part of the API, but a transport has to carry it. Releases up to 0.9.0 do not send it.
-	Internal struct {
-		// Promise is how long From withholds its vote after it has answered a heartbeat.
-		Promise time.Duration `json:",omitempty"`
-		// ReadsByRound indicates that the reads of From must not rely on the leader's lease.
-		ReadsByRound bool `json:",omitempty"`
-		// Monitors indicates that the sender sends health reports, and supports pings on frame streams.
-		Monitors bool `json:",omitempty"`
-		// History describes the log of From.
-		History *history.Report `json:",omitempty"`
-	} `json:",omitzero"`
+
+	Traits `json:"Internal,omitzero"`
+}
+
+// Traits are the part of a Hello that only package raftnode interprets.
+type Traits struct {
+	// Promise is how long From withholds its vote after it has answered a heartbeat.
+	Promise time.Duration `json:",omitempty"`
+	// ReadsByRound indicates that the reads of From must not rely on the leader's lease.
+	ReadsByRound bool `json:",omitempty"`
+	// Monitors indicates that the sender sends health reports, and supports pings on frame streams.
+	Monitors bool `json:",omitempty"`
+	// History describes the log of From.
+	History *history.Report `json:",omitempty"`
 }
 
 // RefusedError indicates why a node rejects another one. It is sent between nodes as JSON.
@@ -102,11 +105,12 @@ type RefusedError struct {
 	Index  uint64 `json:",omitempty"` // a committed index at which the member has another incarnation
 	Former bool   `json:",omitempty"` // the log lists the refused incarnation as a former member
 
-	// Internal is not part of the API, but a transport has to carry it.
-	Internal struct {
-		// History describes the log of the node that rejects, if the histories of the two nodes have forked.
-		History *history.Report `json:",omitempty"`
-	} `json:",omitzero"`
+	Fork `json:"Internal,omitzero"`
+}
+
+// Fork is the evidence for a refusal between two nodes whose histories have forked.
+type Fork struct {
+	History *history.Report `json:",omitempty"` // describes the log of the node that refuses
 }
 
 // RefusedCode is the kind of a refusal.

@@ -35,11 +35,11 @@ type opening struct {
 	Hello    Hello
 	Snapshot bool   `json:",omitempty"` // the stream carries a snapshot, not frames
 	Ask      bool   `json:",omitempty"` // only the greeting is wanted: see TCP.Ask
-	Inquiry  bool   `json:",omitempty"` // with Ask: the opener has no cluster yet, see Internal.Inquire
+	Inquiry  bool   `json:",omitempty"` // with Ask: the opener has no cluster yet, see Inquire
 	Relay    bool   `json:",omitempty"` // the stream carries the connection of a client: see Relay
 	Guest    bool   `json:",omitempty"` // the opener need not be of this group: see Guest
 	Nonce    []byte `json:",omitempty"` // the opener has a secret and asks for a proof
-	Review   bool   `json:",omitempty"` // with Inquiry: see Internal.Review
+	Review   bool   `json:",omitempty"` // with Inquiry: see Review
 	// Heartbeats offers to exchange heartbeats on a relay stream. They are used if the greeting agrees.
 	Heartbeats bool `json:",omitempty"`
 
@@ -150,7 +150,7 @@ func (t *TCP) readOpening(s *stream, first *opening) error {
 	secrets := t.protect.Secrets
 	from := first.Hello.From
 	switch {
-	case !secrets.Internal().HasSecret():
+	case !secrets.HasSecret():
 		return nil
 	case len(first.Nonce) != wire.NonceBytes && secrets.Optional():
 		return nil
@@ -216,7 +216,7 @@ func (t *TCP) open(ctx context.Context, to target, first opening) (*stream, Hell
 
 // connect opens a stream, and returns the other side's hello. During a rollover it falls back on the former secrets.
 func (t *TCP) connect(ctx context.Context, to target, first opening) (s *stream, hello Hello, err error) {
-	for _, offer := range t.protect.Secrets.Internal().Offers() {
+	for _, offer := range t.protect.Secrets.Offers() {
 		first.offer = offer
 		s, hello, err = t.negotiateTLS(ctx, to, first)
 		if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.Code != RefusedSecret {

@@ -20,7 +20,7 @@ const (
 )
 
 // Traffic returns how much has arrived from a peer.
-func (t Internal) Traffic(from uint64) health.Traffic {
+func (t *TCP) Traffic(from uint64) health.Traffic {
 	c := t.countersOf(from)
 	return health.Traffic{Bytes: c.bytes.Load(), Large: c.large.Load()}
 }

@@ -31,7 +31,7 @@ type reception struct {
 // SetReception makes the transport answer inquiries, even before Start. While the node is running without being a
 // member, called receives the Hello of each member that connects, and the connection is then closed. If called is nil,
 // such connections wait for Start.
-func (t Internal) SetReception(answer func() ([]byte, error), called func(Hello)) {
+func (t *TCP) SetReception(answer func() ([]byte, error), called func(Hello)) {
 	t.reception.Store(&reception{
 		answer: answer,
 		called: called,
@@ -77,7 +77,7 @@ func (t *TCP) answerInquiry(s *stream, r *reception) error {
 // Inquire returns the answer of the node at an address. It works before Start. A node without a reception treats the
 // inquiry as Ask with the hello self: it rejects it, or Inquire returns its hello and no answer. self.From must be 0,
 // which the first release rejects before it records anything.
-func (t Internal) Inquire(ctx context.Context, addr string, self Hello) ([]byte, Hello, error) {
+func (t *TCP) Inquire(ctx context.Context, addr string, self Hello) ([]byte, Hello, error) {
 	s, hello, err := t.connect(ctx, target{addr: addr}, opening{Hello: self, Ask: true, Inquiry: true})
 	if err != nil {
 		return nil, hello, err

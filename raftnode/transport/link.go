@@ -129,7 +129,7 @@ func (l *link) serve() error {
 	}
 	defer s.close()
 	s.run = hello.Run
-	s.heartbeats = hello.Internal.Monitors
+	s.heartbeats = hello.Monitors
 	if l.class == Control {
 		l.handler.PeerUp(l.to.id)
 	}

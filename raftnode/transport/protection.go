@@ -24,7 +24,7 @@ type TLSMode string
 const (
 	TLSOff     TLSMode = "off"     // TLS is neither used nor accepted
 	TLSAllow   TLSMode = "allow"   // TLS is used with nodes that support it; others are connected without
-	TLSAuto    TLSMode = "auto"    // as TLSAllow until Internal.SettleTLS, and then as TLSRequire
+	TLSAuto    TLSMode = "auto"    // as TLSAllow until SettleTLS, and then as TLSRequire
 	TLSRequire TLSMode = "require" // connections without TLS are refused
 )
 

@@ -200,7 +200,7 @@ func (t *TCP) connectLocally(s *stream, from uint64) (client net.Conn, err error
 // watch starts heartbeats and the idle timeout, if the peer supports heartbeats.
 func (r *Relay) watch() {
 	if r.s.heartbeats || r.serving {
-		r.t.Internal().Network().LimitUnacknowledged(r.s.socket, 0) // it would also end a client that is slow to read
+		r.t.Network().LimitUnacknowledged(r.s.socket, 0) // it would also end a client that is slow to read
 	}
 	if !r.s.heartbeats {
 		return

@@ -13,7 +13,7 @@ import (
 )
 
 // Review fetches the TLS and secret status of a node in any cluster, to decide whether a rollover can end.
-func (t Internal) Review(ctx context.Context, clusterID, nodeID uint64, addr string) (protection.Review, error) {
+func (t *TCP) Review(ctx context.Context, clusterID, nodeID uint64, addr string) (protection.Review, error) {
 	first := opening{Hello: Hello{ClusterID: clusterID}, Ask: true, Inquiry: true, Review: true}
 	s, hello, err := t.connect(ctx, target{id: nodeID, addr: addr}, first)
 	if err != nil {
@@ -32,7 +32,7 @@ func (t Internal) Review(ctx context.Context, clusterID, nodeID uint64, addr str
 	if err != nil && !errors.Is(err, io.EOF) { // earlier releases send only the greeting
 		return protection.Review{}, err
 	}
-	review.SameSecret = review.SameSecret && t.protect.Secrets.Internal().IsFirst(s.keys)
+	review.SameSecret = review.SameSecret && t.protect.Secrets.IsFirst(s.keys)
 	review.KeepsTLS = review.KeepsTLS && s.tls != nil
 	return review, nil
 }
@@ -40,11 +40,11 @@ func (t Internal) Review(ctx context.Context, clusterID, nodeID uint64, addr str
 // answerReview sends the greeting and the review in one write.
 func (t *TCP) answerReview(s *stream) error {
 	review := protection.Review{
-		SameSecret: t.protect.Secrets.Internal().IsFirst(s.keys),
+		SameSecret: t.protect.Secrets.IsFirst(s.keys),
 		KeepsTLS:   t.tls.currentMode() != TLSAllow,
 	}
 	t.streams.each(func(open *stream) {
-		if open.keys != nil && !t.protect.Secrets.Internal().IsFirst(open.keys) {
+		if open.keys != nil && !t.protect.Secrets.IsFirst(open.keys) {
 			review.Streams = append(review.Streams, open.id())
 		}
 	})
@@ -63,7 +63,7 @@ func (t *TCP) answerReview(s *stream) error {
 // CloseOutdated closes the streams whose handshakes would now be rejected. A stream authenticated with an earlier
 // secret stays open if a node with the current secret lists it in reviews, since closing it would fail requests in
 // flight.
-func (t Internal) CloseOutdated(reviews []protection.Review) {
+func (t *TCP) CloseOutdated(reviews []protection.Review) {
 	named := make(map[string]bool)
 	for _, review := range reviews {
 		for _, id := range review.Streams {
@@ -71,7 +71,7 @@ func (t Internal) CloseOutdated(reviews []protection.Review) {
 		}
 	}
 	t.streams.each(func(s *stream) {
-		hasSecret := t.protect.Secrets.Internal().Accepts(s.keys) || s.keys != nil && named[string(s.id())]
+		hasSecret := t.protect.Secrets.Accepts(s.keys) || s.keys != nil && named[string(s.id())]
 		if !hasSecret || s.tls == nil && t.tls.required() {
 			_ = s.socket.Close() // its owner sees the error
 		}
@@ -91,7 +91,7 @@ func (t *TCP) register(s *stream) error {
 		t.streams.all.Delete(s)
 		return stop()
 	}
-	if !t.protect.Secrets.Internal().Accepts(s.keys) || s.tls == nil && t.tls.required() {
+	if !t.protect.Secrets.Accepts(s.keys) || s.tls == nil && t.tls.required() {
 		return errOutdated
 	}
 	return nil
@@ -114,16 +114,16 @@ type tlsState struct {
 }
 
 // TLSMode returns the present mode.
-func (t Internal) TLSMode() TLSMode { return t.tls.currentMode() }
+func (t *TCP) TLSMode() TLSMode { return t.tls.currentMode() }
 
 // SetTLSMode changes the mode for new streams. Neither the old nor the new mode may be TLSOff.
-func (t Internal) SetTLSMode(mode TLSMode) { t.tls.setMode(mode) }
+func (t *TCP) SetTLSMode(mode TLSMode) { t.tls.setMode(mode) }
 
 // SettleTLS makes TLSAuto act as TLSRequire.
-func (t Internal) SettleTLS() { t.tls.settle() }
+func (t *TCP) SettleTLS() { t.tls.settle() }
 
 // RequiresTLS reports whether streams without TLS are rejected.
-func (t Internal) RequiresTLS() bool { return t.tls.required() }
+func (t *TCP) RequiresTLS() bool { return t.tls.required() }
 
 func (s *tlsState) currentMode() TLSMode {
 	s.mu.Lock()

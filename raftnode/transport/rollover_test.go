@@ -27,7 +27,7 @@ func rollingNode(t *testing.T, id uint64, secret string, former ...string) *TCP 
 	if err != nil {
 		t.Fatal(err)
 	}
-	node := NewTCP(ln, Protection{Secrets: secrets.Internal().WithRollover(former)})
+	node := NewTCP(ln, Protection{Secrets: secrets.WithRollover(former)})
 	t.Cleanup(func() { _ = node.Close() })
 	node.SetGuests(func(g *Guest) {
 		for record, err := g.Receive(); err == nil; record, err = g.Receive() {
@@ -59,12 +59,12 @@ func TestRolloverClosesOnlyUnnamedStreams(t *testing.T) {
 		}
 		streams[from] = s
 	}
-	review, err := node.Internal().Review(t.Context(), 1, 2, member.Addr().String())
+	review, err := node.Review(t.Context(), 1, 2, member.Addr().String())
 	if err != nil || !review.SameSecret {
 		t.Fatalf("%+v, %v", review, err)
 	}
-	node.protect.Secrets.Internal().Forget(node.protect.Secrets.Internal().Used())
-	node.Internal().CloseOutdated([]protection.Review{review})
+	node.protect.Secrets.Forget(node.protect.Secrets.Used())
+	node.CloseOutdated([]protection.Review{review})
 	for from, s := range streams {
 		_ = s.send([]byte("echo"))
 		if _, err := s.read(helloMax); (err == nil) != (from == member) {
@@ -80,12 +80,12 @@ func TestRolloverReviews(t *testing.T) {
 		"has not changed":  rollingNode(t, 2, earlierSecret),
 		"has changed back": rollingNode(t, 2, earlierSecret, laterSecret),
 	} {
-		review, err := node.Internal().Review(t.Context(), 1, 2, other.Addr().String())
+		review, err := node.Review(t.Context(), 1, 2, other.Addr().String())
 		if err != nil || review.SameSecret || review.KeepsTLS {
 			t.Errorf("a node that %s: %+v, %v", name, review, err)
 		}
 	}
-	if _, err := node.Internal().Review(t.Context(), 1, 2, rollingNode(t, 3, laterSecret).Addr().String()); err == nil {
+	if _, err := node.Review(t.Context(), 1, 2, rollingNode(t, 3, laterSecret).Addr().String()); err == nil {
 		t.Error("node 3 has answered for node 2")
 	}
 }
@@ -95,9 +95,9 @@ func TestRolloverFallsBackAtTheSameEndpoint(t *testing.T) {
 	t.Parallel()
 	node, member := rollingNode(t, 1, laterSecret, earlierSecret), rollingNode(t, 2, earlierSecret)
 	stale := rollingNode(t, 3, "the secret of a stranger").Addr().String()
-	node.Internal().HintEndpoints(map[string]string{stale: member.Addr().String()})
+	node.HintEndpoints(map[string]string{stale: member.Addr().String()})
 	for attempt := range 3 {
-		if _, err := node.Internal().Review(t.Context(), 1, 2, stale); err != nil && attempt > 0 {
+		if _, err := node.Review(t.Context(), 1, 2, stale); err != nil && attempt > 0 {
 			t.Errorf("attempt %d: %v", attempt, err)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 const silenceTick = time.Second
 
 // LimitSilence makes Receive fail once it has waited for limit without a byte arriving. It replaces Guest.SetTimeout.
-func (Internal) LimitSilence(g *Guest, limit time.Duration) { g.s.limitSilence(limit) }
+func (t *TCP) LimitSilence(g *Guest, limit time.Duration) { g.s.limitSilence(limit) }
 
 // limitSilence takes over the read deadline of the stream.
 func (s *stream) limitSilence(limit time.Duration) {

@@ -79,6 +79,12 @@ func NewTCP(ln net.Listener, protect Protection) *TCP {
 	return t
 }
 
+// SetNetwork replaces the operating system's network. It must precede any other use of the transport.
+func (t *TCP) SetNetwork(n network.Network) { t.dialer.Network = n }
+
+// Network returns the network on which the transport dials.
+func (t *TCP) Network() network.Network { return t.dialer.Network }
+
 // Start implements raftnode.Transport.
 func (t *TCP) Start(handler Handler) error {
 	t.handler = handler
@@ -200,7 +206,7 @@ func (t *TCP) serve(conn net.Conn) {
 		t.serveRelay(s, first.Hello.From)
 		return
 	}
-	s.heartbeats = first.Hello.Internal.Monitors
+	s.heartbeats = first.Hello.Monitors
 	s.watchInput(t.countersOf(first.Hello.From))
 	for {
 		frame, err := s.read(recordMax)

@@ -81,8 +81,8 @@ func (b *Batch) Request() (*fsm.Request, error) {
 		HasSlot:   b.HasSlot,
 		Census:    b.Census,
 	}
-	req.Internal.Allowance = b.Allowance
-	req.Internal.Awaited = b.Awaited
+	req.Allowance = b.Allowance
+	req.Awaited = b.Awaited
 	return req, err
 }
 

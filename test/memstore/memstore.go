@@ -217,13 +217,6 @@ func (s *Store) AddPage(collection, number uint64, n btree.Node) (grown uint64) 
 	return s.SetPage(collection, number, bytes.Clone(n))
 }
 
-// SetCount sets the number of entries below child i of a branch.
-//
-// Deprecated: Use AddCount.
-func (s *Store) SetCount(collection, number uint64, n btree.Node, i int, count uint64) {
-	s.AddCount(collection, number, n, i, count-n.Count(i))
-}
-
 // AddCount implements datatype.Pages.
 func (s *Store) AddCount(collection, number uint64, n btree.Node, i int, more uint64) {
 	s.pages[collection][number] = n.WithMore(i, more)

@@ -38,10 +38,7 @@ type Session struct {
 	Highest uint64 // highest sequence number that was executed
 	done    []Done // ordered by sequence number, all above Floor
 
-	// Internal is for Redoubt's own packages, and may change in any release.
-	Internal struct {
-		Born uint64 // generation among sessions with the same name; 0 unless opened by the home shard
-	}
+	Born uint64 // generation among sessions with the same name; 0 unless opened by the home shard
 }
 
 // copyTTL marks a session as a copy of one on the home shard. Copies neither expire nor are evicted, because losing one
@@ -53,9 +50,9 @@ func IsCopy(s *Session) bool { return s.TTL == copyTTL }
 
 // CopyOf returns a copy of the session identified by born. own is this shard's session of the same name, or nil.
 func CopyOf(own *Session, born uint64) *Session {
-	if own == nil || own.Internal.Born != born {
+	if own == nil || own.Born != born {
 		own = new(Session)
-		own.Internal.Born = born
+		own.Born = born
 	}
 	own.TTL = copyTTL
 	return own
@@ -178,8 +175,8 @@ func WithoutReplies(stored []byte) ([]byte, error) {
 // birth, if any, comes first and is introduced by a 0, which is not a valid TTL.
 func (s *Session) encode() []byte {
 	var b []byte
-	if s.Internal.Born != 0 {
-		b = binary.AppendUvarint([]byte{0}, s.Internal.Born)
+	if s.Born != 0 {
+		b = binary.AppendUvarint([]byte{0}, s.Born)
 	}
 	b = binary.AppendUvarint(b, uint64(s.TTL))
 	b = binary.AppendUvarint(b, s.Floor)
@@ -208,7 +205,7 @@ func decodeSession(b []byte) (*Session, error) {
 	}
 	s := &Session{TTL: int64(number())}
 	if s.TTL == 0 {
-		s.Internal.Born = number()
+		s.Born = number()
 		s.TTL = int64(number())
 	}
 	s.Floor = number()

@@ -32,7 +32,7 @@ func (ks *State) Check(r pebble.Reader, pause func() error) error {
 	for i, want := range ks.everyDB() {
 		fresh := checker{r: r, pause: pause, found: Database{Space: want.Space}}
 		if i == ks.SpreadDB() && ks.ownership != nil && !ks.ownership.Suspended { // a repair may be recounting
-			fresh.hides = func(key []byte) bool { return ks.ownership.Hides(ks.ownership.Internal.Place(i, key)) }
+			fresh.hides = func(key []byte) bool { return ks.ownership.Hides(ks.ownership.Place(i, key)) }
 			fresh.uncounted = ks.Hidden
 		}
 		c := fresh

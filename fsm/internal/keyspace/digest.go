@@ -44,7 +44,7 @@ func writeNumbers(h *xxhash.Digest, numbers ...uint64) {
 // Hash returns a hash of the whole logical state at a given log time. An empty database adds nothing, so that this is
 // cheap enough for every entry.
 func (ks *State) Hash(time int64) uint64 {
-	h := layout.Mix(uint64(time)+layout.Golden) + ks.shardSum() + ks.Settings.Internal.Limits.sum()
+	h := layout.Mix(uint64(time)+layout.Golden) + ks.shardSum() + ks.Settings.Limits.sum()
 	if ks.Settings != (Settings{Packing: datatype.DefaultPacking}) {
 		h += xxhash.Sum64(ks.Settings.encode())
 	}
@@ -59,11 +59,11 @@ func (ks *State) Hash(time int64) uint64 {
 	if chosen := ks.Settings.Chosen; chosen != 0 {
 		h += layout.Mix(uint64(chosen)<<32 + layout.Golden)
 	}
-	if ks.Settings.Internal.Approximates {
+	if ks.Settings.Approximates {
 		h = layout.Mix(h)
 	}
-	h += ks.Settings.Internal.LastMessage*layout.Golden + ks.Settings.replicationSum() + ks.absenceSum()
-	h += ks.Settings.Internal.Startup.Sum()
+	h += ks.Settings.LastMessage*layout.Golden + ks.Settings.replicationSum() + ks.absenceSum()
+	h += ks.Settings.Startup.Sum()
 	if ks.Timestamp != 0 {
 		h += layout.Mix(uint64(ks.Timestamp) * layout.Golden)
 	}
@@ -101,10 +101,10 @@ func (ks *State) Digest(r pebble.Reader, time int64) (uint64, error) {
 	if ks.Ahead != 0 {
 		writeNumbers(h, uint64(ks.Ahead))
 	}
-	if ks.Settings.Internal.Approximates {
+	if ks.Settings.Approximates {
 		writeNumbers(h, 1)
 	}
-	if last := ks.Settings.Internal.LastMessage; last != 0 {
+	if last := ks.Settings.LastMessage; last != 0 {
 		writeNumbers(h, last)
 	}
 	if ks.Timestamp != 0 {
@@ -113,13 +113,13 @@ func (ks *State) Digest(r pebble.Reader, time int64) (uint64, error) {
 	if sum := ks.Settings.Following.sum(); sum != 0 {
 		writeNumbers(h, sum)
 	}
-	if sum := ks.Settings.Internal.Limits.sum(); sum != 0 {
+	if sum := ks.Settings.Limits.sum(); sum != 0 {
 		writeNumbers(h, sum)
 	}
 	if sum := ks.Settings.replicationSum(); sum != 0 {
 		writeNumbers(h, sum)
 	}
-	if sum := ks.Settings.Internal.Startup.Sum(); sum != 0 {
+	if sum := ks.Settings.Startup.Sum(); sum != 0 {
 		writeNumbers(h, sum)
 	}
 	if sum := ks.shardSum(); sum != 0 {

@@ -179,20 +179,20 @@ func (ks *State) WriteChanges(b *pebble.Batch, old *State) (err error) {
 	set(now.UnitMB != before.UnitMB, metaUnitMB, order.AppendUint32(nil, now.UnitMB))
 	set(now.Fsync != before.Fsync, metaFsync, order.AppendUint32(nil, uint32(now.Fsync)))
 	set(now.Chosen != before.Chosen, metaChosen, order.AppendUint32(nil, now.Chosen))
-	if now.Internal.Approximates != before.Internal.Approximates {
-		set(true, metaApproximates, encodeFlag(now.Internal.Approximates))
+	if now.Approximates != before.Approximates {
+		set(true, metaApproximates, encodeFlag(now.Approximates))
 	}
-	if last := now.Internal.LastMessage; last != before.Internal.LastMessage {
+	if last := now.LastMessage; last != before.LastMessage {
 		set(true, metaLastMessage, order.AppendUint64(nil, last))
 	}
-	if now.Internal.Limits != before.Internal.Limits {
-		set(true, metaLimits, []byte(now.Internal.Limits))
+	if now.Limits != before.Limits {
+		set(true, metaLimits, []byte(now.Limits))
 	}
-	if now.Internal.Replication != before.Internal.Replication {
-		set(true, metaReplication, now.Internal.Replication.Encode())
+	if now.Replication != before.Replication {
+		set(true, metaReplication, now.Replication.Encode())
 	}
-	if now.Internal.Startup != before.Internal.Startup {
-		set(true, metaStartup, now.Internal.Startup.Encoded())
+	if now.Startup != before.Startup {
+		set(true, metaStartup, now.Startup.Encoded())
 	}
 	set(now.Following != before.Following, metaFollowing, now.Following.encode())
 	set(ks.Ahead != old.Ahead, metaAhead, order.AppendUint64(nil, uint64(ks.Ahead)))
@@ -229,10 +229,10 @@ func Read(r pebble.Reader) (State, error) {
 	if ks.Settings.Following, err = readFollowing(r); err != nil {
 		return ks, err
 	}
-	if ks.Settings.Internal.Limits, err = readDatabaseLimits(r); err != nil {
+	if ks.Settings.Limits, err = readDatabaseLimits(r); err != nil {
 		return ks, err
 	}
-	if ks.Settings.Internal.Replication, err = readReplication(r); err != nil {
+	if ks.Settings.Replication, err = readReplication(r); err != nil {
 		return ks, err
 	}
 	if ks.Traps, err = readTraps(r); err != nil {
@@ -243,15 +243,15 @@ func Read(r pebble.Reader) (State, error) {
 		return ks, err
 	}
 	s := &ks.Settings
-	s.Internal.Startup = startup.Store(record)
+	s.Startup = startup.Store(record)
 	approximates := uint32(0)
 	err = cmp.Or(readNumber(r, metaVersion, &ks.Version), readNumber(r, metaAhead, &ks.Ahead),
-		readNumber(r, metaTimestamp, &ks.Timestamp), readNumber(r, metaLastMessage, &s.Internal.LastMessage),
+		readNumber(r, metaTimestamp, &ks.Timestamp), readNumber(r, metaLastMessage, &s.LastMessage),
 		readNumber(r, metaCluster, &s.Version), readNumber(r, metaUnitMB, &s.UnitMB),
 		readNumber(r, metaChosen, &s.Chosen), readNumber(r, metaApproximates, &approximates),
 		readNumber(r, metaFsync, (*uint32)(&s.Fsync)), readNumber(r, metaSpaces, &ks.nextSpace),
 		readNumber(r, metaRemoved, &ks.Removed), ks.readShard(r))
-	s.Internal.Approximates = approximates != 0
+	s.Approximates = approximates != 0
 	return ks, err
 }
 

@@ -156,10 +156,10 @@ func TestWriteAndRead(t *testing.T) {
 	s.Fsync = FsyncEverySec
 	s.Following.Record = "source"
 	s.Chosen = 5
-	s.Internal.Approximates = true
-	s.Internal.LastMessage = 77
-	s.Internal.Startup = startup.Store([]byte("{}"))
-	s.Internal.Limits.Set(15, DatabaseLimit{MaxMemory: 1 << 40, HasPolicy: true})
+	s.Approximates = true
+	s.LastMessage = 77
+	s.Startup = startup.Store([]byte("{}"))
+	s.Limits.Set(15, DatabaseLimit{MaxMemory: 1 << 40, HasPolicy: true})
 	b := db.NewBatch()
 	if err := errors.Join(want.Renew(1), want.Stage(), want.WriteChanges(b, &old), b.Commit(nil)); err != nil {
 		t.Fatal(err)

@@ -137,8 +137,8 @@ var (
 	metaFollowing    = []byte{layout.TableMeta, 'r'} // see Following
 	metaOwnership    = []byte{layout.TableMeta, 'w'} // see Ownership; missing or empty: sharding is off
 	metaTimestamp    = []byte{layout.TableMeta, 't'} // State.Timestamp 8; missing: 0
-	metaApproximates = []byte{layout.TableMeta, 'x'} // Settings.Internal.Approximates 4; missing: 0
-	metaLastMessage  = []byte{layout.TableMeta, 'p'} // Settings.Internal.LastMessage 8; missing: 0
+	metaApproximates = []byte{layout.TableMeta, 'x'} // Settings.Approximates 4; missing: 0
+	metaLastMessage  = []byte{layout.TableMeta, 'p'} // Settings.LastMessage 8; missing: 0
 	metaHidden       = []byte{layout.TableMeta, 'i'} // State.Hidden 24; missing: 0
 	metaReplication  = []byte{layout.TableMeta, 'e'} // see replication.State; missing: 0
 	metaRemoved      = []byte{layout.TableMeta, 'g'} // State.Removed 8; missing: 0

@@ -25,8 +25,7 @@ type Ownership struct {
 	Suspended bool
 	Flushed   int64  // the log time of the last FLUSHALL or FLUSHDB
 	Note      []byte // the record of package shard, which the state machine only stores
-	// Internal is not part of the API.
-	Internal Rule
+	Rule
 }
 
 // Rule determines which keys are sharded by slot. It is zero until SHARD SPREAD.
@@ -44,7 +43,7 @@ func (r *Rule) Place(db int, key []byte) uint16 { return r.Placement.Place(db, k
 
 // Hides reports whether the keys of a slot, or of slots.Home, are hidden. A nil Ownership hides nothing.
 func (o *Ownership) Hides(slot uint16) bool {
-	return o != nil && !o.Served.Has(slot) && (slot != slots.Home || !o.Internal.IsHome)
+	return o != nil && !o.Served.Has(slot) && (slot != slots.Home || !o.IsHome)
 }
 
 // Freezes reports whether the keys of a slot, or of slots.Home, must stay as they are, even if they have expired.
@@ -79,12 +78,12 @@ func (ks *State) Placement() *slots.Placement {
 	if ks.ownership == nil {
 		return nil
 	}
-	return ks.ownership.Internal.Placement
+	return ks.ownership.Placement
 }
 
 // Prefixes returns the placement if spread keys share their database with home keys at this shard, and otherwise nil.
 func (ks *State) Prefixes() *slots.Placement {
-	if p := ks.Placement(); p.HasHomeKeys(p.Database()) && ks.ownership.Internal.IsHome {
+	if p := ks.Placement(); p.HasHomeKeys(p.Database()) && ks.ownership.IsHome {
 		return p
 	}
 	return nil
@@ -95,7 +94,7 @@ func (ks *State) SpreadDB() int { return ks.Placement().Database() }
 
 // Freezes reports whether a key of a client must stay as it is, even if it has expired.
 func (ks *State) Freezes(db int, key []byte) bool {
-	return ks.ownership != nil && ks.ownership.Freezes(ks.ownership.Internal.Place(db, key))
+	return ks.ownership != nil && ks.ownership.Freezes(ks.ownership.Place(db, key))
 }
 
 // SetOwnership stores the slots of this shard, or nil.
@@ -144,8 +143,8 @@ func (o *Ownership) encode() []byte {
 	}
 	b = binary.BigEndian.AppendUint64(b, uint64(o.Flushed))
 	b = fmt.Appendf(b, "%s;%s;%s;", o.Served, o.Fenced, o.Awaited)
-	if o.Internal != (Rule{}) {
-		rule, _ := json.Marshal(o.Internal) // cannot fail, and has no ';': prefixes are in base64
+	if o.Rule != (Rule{}) {
+		rule, _ := json.Marshal(o.Rule) // cannot fail, and has no ';': prefixes are in base64
 		b[0] |= flagRule
 		b = fmt.Appendf(b, "%s;", rule)
 	}
@@ -184,7 +183,7 @@ func (ks *State) readShard(r pebble.Reader) error {
 	}
 	if b[0]&flagRule != 0 {
 		rule, note, found := bytes.Cut(o.Note, []byte{';'})
-		if !found || json.Unmarshal(rule, &o.Internal) != nil {
+		if !found || json.Unmarshal(rule, &o.Rule) != nil {
 			return errOwnership
 		}
 		o.Note = note

@@ -22,16 +22,16 @@ func (ks *State) BytesOf(db int) int64 {
 }
 
 // MaxMemoryOf returns the limit of a database, or 0.
-func (ks *State) MaxMemoryOf(db int) int64 { return ks.Settings.Internal.Limits.Of(db).MaxMemory }
+func (ks *State) MaxMemoryOf(db int) int64 { return ks.Settings.Limits.Of(db).MaxMemory }
 
 // PolicyOf returns the policy by which the keys of a database are evicted.
 func (ks *State) PolicyOf(db int) Policy {
-	return ks.Settings.Internal.Limits.Policy(db, ks.Settings.Limit.Policy)
+	return ks.Settings.Limits.Policy(db, ks.Settings.Limit.Policy)
 }
 
 // HasPoliciesOf reports whether each space has the same limits, policy and prefixes as in another state.
 func (ks *State) HasPoliciesOf(other *State) bool {
-	return ks.Settings.Limit == other.Settings.Limit && ks.Settings.Internal.Limits == other.Settings.Internal.Limits &&
+	return ks.Settings.Limit == other.Settings.Limit && ks.Settings.Limits == other.Settings.Limits &&
 		ks.spacesSum() == other.spacesSum() &&
 		(ks.ownership == other.ownership || ks.Prefixes().Equal(other.Prefixes()))
 }
@@ -133,7 +133,7 @@ func (ks *State) HasRoomFor(size int64, expiring bool) bool {
 // endangersHomeKeys reports whether the arrival of spread keys may cause the eviction of home keys without an expiry
 // time. evictable means that the policy may evict all arriving keys.
 func (ks *State) endangersHomeKeys(size int64, evictable bool) bool {
-	if size == 0 || ks.ownership == nil || !ks.ownership.Internal.IsHome {
+	if size == 0 || ks.ownership == nil || !ks.ownership.IsHome {
 		return false
 	}
 	if evictable && ks.Settings.Version >= gate.SpreadEvictedFirst {

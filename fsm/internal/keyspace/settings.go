@@ -32,17 +32,14 @@ type Settings struct {
 
 	Following Following
 
-	// Internal is not part of the API.
-	Internal struct {
-		Limits DatabaseLimits
-		// Approximates lets searches for vectors use partitions. It is set in a new cluster, but not by an upgrade.
-		Approximates bool
-		// LastMessage is the index of the last entry in which a call has published a plain message at a cache shard.
-		// It is not configurable, but Settings is the replicated state that a server can read without a request.
-		LastMessage uint64
-		Replication replication.State
-		Startup     startup.Stored
-	} `json:"-"`
+	Limits DatabaseLimits
+	// Approximates lets searches for vectors use partitions. It is set in a new cluster, but not by an upgrade.
+	Approximates bool
+	// LastMessage is the index of the last entry in which a call has published a plain message at a cache shard.
+	// It is not configurable, but Settings is the replicated state that a server can read without a request.
+	LastMessage uint64
+	Replication replication.State
+	Startup     startup.Stored
 }
 
 // Fsync indicates when the nodes sync their logs.
@@ -80,7 +77,7 @@ func (s Settings) Valid() bool {
 			return false
 		}
 	}
-	return s.Internal.Limits.valid()
+	return s.Limits.valid()
 }
 
 // encode returns the stored row. It is short enough to be inlined, so that State.Hash allocates nothing.
@@ -132,10 +129,10 @@ func readReplication(r pebble.Reader) (replication.State, error) {
 
 // replicationSum is 0 in a cluster that has never used replication.
 func (s *Settings) replicationSum() uint64 {
-	if s.Internal.Replication == (replication.State{}) {
+	if s.Replication == (replication.State{}) {
 		return 0
 	}
-	return xxhash.Sum64(s.Internal.Replication.Encode())
+	return xxhash.Sum64(s.Replication.Encode())
 }
 
 // EventClass is a set of event classes, and of the two kinds of channels for them.

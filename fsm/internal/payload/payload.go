@@ -143,14 +143,14 @@ func appendWrites(dst []byte, req *Content, long *[]longArg) []byte {
 	var position unit.Mark // of the next write
 	for i := range calls {
 		c := &calls[i]
-		if c.Internal.Unit != unit.Continues && !req.Atomic {
-			position = c.Internal.Unit
+		if c.Unit != unit.Continues && !req.Atomic {
+			position = c.Unit
 		}
 		if c.Read {
 			continue
 		}
 		number := uint64(c.DB) + uint64(position)*keyspace.Databases
-		if id := c.Internal.Pop; id != nil {
+		if id := c.Pop; id != nil {
 			dst = id.Append(append(binary.AppendUvarint(dst, number+hasPopID), popIDBytes))
 		} else {
 			dst = binary.AppendUvarint(dst, number)
@@ -177,7 +177,7 @@ func writesSize(calls []Call, withoutLong bool) (size int) {
 			continue
 		}
 		size += numberMax * (2 + len(calls[i].Args))
-		if calls[i].Internal.Pop != nil {
+		if calls[i].Pop != nil {
 			size += 1 + popIDBytes
 		}
 		for _, arg := range calls[i].Args {
@@ -396,9 +396,9 @@ func (d *Decoder) decodeCall(c *Call) (ok bool, err error) {
 	}
 	numberMax := uint64(unit.BeginsIn(slots.Home)+1)*keyspace.Databases - 1
 	number, err := d.Number(hasPopID + numberMax)
-	c.Internal.Pop = nil
+	c.Pop = nil
 	if number > numberMax {
-		c.Internal.Pop, err = d.takePopID(number)
+		c.Pop, err = d.takePopID(number)
 		number -= hasPopID
 	}
 	if err != nil {
@@ -426,7 +426,7 @@ func (d *Decoder) decodeCall(c *Call) (ok bool, err error) {
 	}
 	d.args, d.rest = args, rest
 	c.DB = int(number % keyspace.Databases)
-	c.Internal.Unit = unit.Mark(number / keyspace.Databases)
+	c.Unit = unit.Mark(number / keyspace.Databases)
 	c.Args = slices.Clip(args[first:])
 	return true, nil
 }
@@ -491,12 +491,9 @@ type Call struct {
 	Slow  bool // a read or a script whose cost may grow with the data: see Machine.FirstCostly
 	Aside bool // a read that no client has asked for: its lookups are neither hits nor misses
 
-	// Internal is for Redoubt's own server, and may change in any release.
-	Internal struct {
-		Unit   unit.Mark // ignored in an Atomic request
-		Custom bool      // a write of the embedding application, which may do anything that a script can
-		Pop    *PopID    // if not nil, the log records the reply
-	}
+	Unit   unit.Mark // ignored in an Atomic request
+	Custom bool      // a write of the embedding application, which may do anything that a script can
+	Pop    *PopID    // if not nil, the log records the reply
 }
 
 // Watched records a key's state at the time of WATCH. Every write changes Version, even if the value stays the same,

@@ -131,7 +131,7 @@ func (im *importer) mergeCatalog(r *pieceRecord) error {
 
 func (im *importer) mergeSession(name, encoded []byte, expireAt int64) (valid bool) {
 	other, err := catalog.ParseSession(encoded)
-	if err != nil || expireAt <= 0 || im.role == OwnCatalog && other.Internal.Born != 0 {
+	if err != nil || expireAt <= 0 || im.role == OwnCatalog && other.Born != 0 {
 		return false
 	}
 	own, ownExpiry := catalog.FindSession(im.target.Catalog(), name)
@@ -139,7 +139,7 @@ func (im *importer) mergeSession(name, encoded []byte, expireAt int64) (valid bo
 	case im.role == CopiedCatalog:
 		im.mergeCopy(name, own, other)
 		return true
-	case im.role == HomeCatalog && (own == nil || own.Internal.Born != other.Internal.Born):
+	case im.role == HomeCatalog && (own == nil || own.Born != other.Born):
 		return true
 	case im.role == HomeCatalog:
 		expireAt = ownExpiry
@@ -157,10 +157,10 @@ func (im *importer) mergeSession(name, encoded []byte, expireAt int64) (valid bo
 // mergeCopy keeps the newer of two sessions with the same name, or merges their calls if they are the same generation.
 // own may be nil.
 func (im *importer) mergeCopy(name []byte, own, other *catalog.Session) {
-	if own != nil && own.Internal.Born > other.Internal.Born {
+	if own != nil && own.Born > other.Born {
 		return
 	}
-	merged := catalog.CopyOf(own, other.Internal.Born)
+	merged := catalog.CopyOf(own, other.Born)
 	if merged.Merge(other) {
 		catalog.PutSession(im.target.Catalog(), name, catalog.SessionRow(merged, im.target.Now()))
 	}

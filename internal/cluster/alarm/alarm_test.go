@@ -42,7 +42,7 @@ func healthy() Facts {
 	for id := range uint64(3) {
 		f.Status.Members = append(f.Status.Members, nodeinfo.Member{ID: id + 1, Voter: true, Version: 5})
 	}
-	f.Status.Internal.Health.Dependable = []uint64{1, 2, 3}
+	f.Status.Health.Dependable = []uint64{1, 2, 3}
 	f.Certificates = map[string]time.Time{"node.pem": f.Now.Add(2 * certificateNotice)}
 	f.Script = 20 * time.Second
 	f.Memory.MaxMemory = 10
@@ -58,20 +58,20 @@ func TestFind(t *testing.T) {
 	for want, change := range map[string]func(f *Facts){
 		"": func(f *Facts) { // a single node
 			f.Status.Members = f.Status.Members[:1]
-			f.Status.Internal.Health.Dependable = []uint64{1}
+			f.Status.Health.Dependable = []uint64{1}
 		},
 		"no-leader, node 1":            func(f *Facts) { f.Status.Leader = 0 },
-		"no-quorum":                    func(f *Facts) { f.Status.Internal.Health.NoQuorum = true },
-		"cut-off, node 1":              func(f *Facts) { f.Status.Internal.Health.CutOff = true },
-		"entry-stuck, node 1":          func(f *Facts) { f.Status.Internal.StuckEntry = 7 },
+		"no-quorum":                    func(f *Facts) { f.Status.Health.NoQuorum = true },
+		"cut-off, node 1":              func(f *Facts) { f.Status.Health.CutOff = true },
+		"entry-stuck, node 1":          func(f *Facts) { f.Status.StuckEntry = 7 },
 		"script-stuck, node 1":         func(f *Facts) { f.Script = time.Hour },
 		"cpu-throttled, node 1":        func(f *Facts) { f.Throttled = 40 },
 		"clients-full, node 1":         func(f *Facts) { f.ClientsFull = true },
 		"clock-skew, node 1":           func(f *Facts) { f.Status.ClockSkewMS = -3000 },
 		"snapshot-failing, node 1":     func(f *Facts) { f.Status.LastSnapshotOK = false },
 		"certificate-expiring, node 1": func(f *Facts) { f.Certificates["ca.pem"] = f.Now },
-		"restore-armed, node 1":        func(f *Facts) { f.Status.Internal.Restore.Armed = true },
-		"restore-refused, node 1":      func(f *Facts) { f.Status.Internal.Restore.Refused = true },
+		"restore-armed, node 1":        func(f *Facts) { f.Status.Restore.Armed = true },
+		"restore-refused, node 1":      func(f *Facts) { f.Status.Restore.Refused = true },
 		"restore-waiting":              func(f *Facts) { f.Status.RestoreAwaits = "node 3" },
 		"versions-differ":              func(f *Facts) { f.Status.Members[1].Version = 4 },
 		"disk-full":                    func(f *Facts) { f.Status.Space = "low" },
@@ -84,24 +84,24 @@ func TestFind(t *testing.T) {
 		"healing-stalled, node 3; no-redundancy": func(f *Facts) {
 			f.Status.Healings = map[uint64]nodeinfo.Healings{3: {Underway: true}}
 			f.Status.Members[2].Voter = false
-			f.Status.Internal.Health.Dependable = []uint64{1, 2}
+			f.Status.Health.Dependable = []uint64{1, 2}
 		},
 		"flapping, nodes 1 and 3; leader-unstable": func(f *Facts) {
 			outages := []nodeinfo.Outages{{Node: 1, Peer: 3, Count: 3}, {Node: 2, Count: 2}}
-			f.Status.Internal.Recent = nodeinfo.Recent{LeaderChanges: 5, Outages: outages}
+			f.Status.Recent = nodeinfo.Recent{LeaderChanges: 5, Outages: outages}
 		},
 		"certificate-expiring, node 1; peer-refused": func(f *Facts) {
 			f.Certificates["ca.pem"] = f.Now.Add(-time.Second)
-			f.Status.Internal.Health.Findings = finding(health.Refused, 0, 0)
+			f.Status.Health.Findings = finding(health.Refused, 0, 0)
 		},
 		"corrupt, node 1": func(f *Facts) {
 			f.Status.Corrupt = "why"
-			f.Status.Internal.Health.Findings = finding(health.Corrupt, 1, 0)
+			f.Status.Health.Findings = finding(health.Corrupt, 1, 0)
 		},
 		"shard-suspended, shard 3; link-slow, shard 2, nodes 1 and 3; shard-full, shard 4": func(f *Facts) {
 			others := []shard.ShardSummary{{ID: 3, State: shard.StateSuspended}, {ID: 4, Full: true}}
 			f.Shards = &shard.Summary{Self: 2, Shards: others}
-			f.Status.Internal.Health.Findings = finding(health.LinkSlow, 1, 3)
+			f.Status.Health.Findings = finding(health.LinkSlow, 1, 3)
 		},
 	} {
 		f := healthy()

@@ -120,7 +120,7 @@ func (f *finder) add(when bool, name Name, node uint64, format string, args ...a
 }
 
 func (f *finder) ofHealth() (list List) {
-	for _, h := range f.Status.Internal.Health.Findings {
+	for _, h := range f.Status.Health.Findings {
 		subject := nameLocation(h.Node, h.Peer)
 		switch {
 		case h.Cause == health.Refused && h.Node == 0:
@@ -137,7 +137,7 @@ func (f *finder) ofHealth() (list List) {
 }
 
 func (f *finder) ofOutages() (list List) {
-	for _, o := range f.Status.Internal.Recent.Outages {
+	for _, o := range f.Status.Recent.Outages {
 		if o.Count >= outagesMax {
 			evidence := fmt.Sprintf("%s has failed %d times in the last %.0f minutes.",
 				nameLocation(o.Node, o.Peer), o.Count, nodeinfo.RecentWindow.Minutes())
@@ -158,7 +158,7 @@ func (f *finder) checkNode() {
 	s := f.Status
 	self := s.NodeID
 	f.add(s.Corrupt != "", Name(health.Corrupt), self, "This node's state is corrupt: %s", s.Corrupt)
-	f.add(s.Internal.StuckEntry != 0, entryStuck, self, "Entry %d does not finish.", s.Internal.StuckEntry)
+	f.add(s.StuckEntry != 0, entryStuck, self, "Entry %d does not finish.", s.StuckEntry)
 	f.add(f.Script >= scriptMax, scriptStuck, self, "A script has been running for %v.", f.Script.Round(time.Second))
 	f.add(f.Throttled >= throttledMax, cpuThrottled, self, "This node was throttled in %d%% of recent periods.",
 		f.Throttled)
@@ -166,8 +166,8 @@ func (f *finder) checkNode() {
 	skew := time.Duration(s.ClockSkewMS) * time.Millisecond
 	f.add(skew.Abs() >= clockSkewMax, clockSkew, self, "This node's clock is off by %v.", skew.Round(time.Second))
 	f.add(!s.LastSnapshotOK, snapshotFailing, self, "The last snapshot of this node failed.")
-	f.add(s.Internal.Restore.Armed, restoreArmed, self, "Any new --restore-to would overwrite this node's data.")
-	f.add(s.Internal.Restore.Refused, restoreRefused, self, "This node has refused to restore a time in the future.")
+	f.add(s.Restore.Armed, restoreArmed, self, "Any new --restore-to would overwrite this node's data.")
+	f.add(s.Restore.Refused, restoreRefused, self, "This node has refused to restore a time in the future.")
 	for _, id := range slices.Sorted(maps.Keys(f.Stalled)) {
 		f.add(true, shardLinkStalled, self, "Shard %d does not answer this node at %s.", id, f.Stalled[id])
 	}
@@ -189,24 +189,24 @@ func (f *finder) checkCertificates() {
 
 func (f *finder) checkQuorum() {
 	s := f.Status
-	h := &s.Internal.Health
+	h := &s.Health
 	voters := 0
 	for _, m := range s.Members {
 		if m.Voter {
 			voters++
 		}
 	}
-	f.add(s.Internal.Halt != "", Halted, 0, "%s", s.Internal.Halt)
-	f.add(s.Internal.Conflict != "", historyConflict, s.NodeID, "%s", s.Internal.Conflict)
-	f.add(s.Internal.Unverified, historyUnverified, s.NodeID, "This node follows a leader that it could not check.")
+	f.add(s.Halt != "", Halted, 0, "%s", s.Halt)
+	f.add(s.Conflict != "", historyConflict, s.NodeID, "%s", s.Conflict)
+	f.add(s.Unverified, historyUnverified, s.NodeID, "This node follows a leader that it could not check.")
 	f.add(s.Leader == 0, NoLeader, s.NodeID, "This node has no leader. Reads and writes fail.")
-	f.add(s.Leader == 0 && s.Internal.PowerWait != "", NoLeader, s.NodeID, "Reason: %s.", s.Internal.PowerWait)
+	f.add(s.Leader == 0 && s.PowerWait != "", NoLeader, s.NodeID, "Reason: %s.", s.PowerWait)
 	f.add(h.NoQuorum, NoQuorum, 0, "No majority of the %d voters can store the entries of node %d.", voters, s.Leader)
 	f.add(h.CutOff, cutOff, s.NodeID, "Writes through this node do not complete.")
 	f.add(s.Leader != 0 && !h.NoQuorum && voters > 1 && len(h.Dependable) == voters/2+1, noRedundancy, 0,
 		"The cluster can count on %d of %d voters. One more failure makes it unavailable.", len(h.Dependable), voters)
-	f.add(s.Internal.Recent.LeaderChanges >= leaderChangesMax, leaderUnstable, 0,
-		"The leader has changed %d times in the last %.0f minutes.", s.Internal.Recent.LeaderChanges,
+	f.add(s.Recent.LeaderChanges >= leaderChangesMax, leaderUnstable, 0,
+		"The leader has changed %d times in the last %.0f minutes.", s.Recent.LeaderChanges,
 		nodeinfo.RecentWindow.Minutes())
 	f.add(s.RestoreAwaits != "", restoreWaiting, 0, "The restored cluster serves no keys yet. It waits for %s.",
 		s.RestoreAwaits)
@@ -238,7 +238,7 @@ func (f *finder) checkRoom() {
 	f.add(isFull(f.Memory), memoryFull, 0, "The data set exceeds maxmemory with %d of %d bytes.",
 		f.Memory.DataBytes, f.Memory.MaxMemory)
 	for db := range fsm.Databases {
-		m := f.Memory.Internal.Database(db)
+		m := f.Memory.Database(db)
 		f.add(isFull(m), databaseFull, 0, "Database %d exceeds its limit with %d of %d bytes and refuses writes.",
 			db, m.DataBytes, m.MaxMemory)
 	}
@@ -248,7 +248,7 @@ func (f *finder) checkRoom() {
 func IsAnyFull(m fsm.Memory) bool {
 	full := isFull(m)
 	for db := range fsm.Databases {
-		full = full || isFull(m.Internal.Database(db))
+		full = full || isFull(m.Database(db))
 	}
 	return full
 }
@@ -295,7 +295,7 @@ func (f *finder) checkArchive() {
 	}
 	f.add(a.Lag >= archiveLagMax, archiveBehind, 0, "The writes of the last %v are not archived.",
 		a.Lag.Round(time.Second))
-	f.add(a.Internal.Superseded != "", Superseded, 0, "%s", a.Internal.Superseded)
+	f.add(a.Superseded != "", Superseded, 0, "%s", a.Superseded)
 	f.add(a.Shortened, archiveShort, 0, "The archive lacks room and gives up its oldest history early.")
 	f.add(a.Gaps > 0, archiveGap, 0, "The archive has a gap. Some points in time cannot be restored.")
 }

@@ -75,7 +75,7 @@ func (f *ServerFigures) value(id ID) *int64 {
 	if field := publicFields[id]; field != nil {
 		return field(f)
 	}
-	return &f.Internal.Metrics[id]
+	return &f.Metrics[id]
 }
 
 // publicFields locates the values that have a public field, which an application may read or, if it implements

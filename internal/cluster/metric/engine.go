@@ -23,12 +23,12 @@ func init() {
 		func(s *fsm.Stats) uint64 { return s.CacheMisses }).info("Stats", "cache_misses")
 	declare(state, "redoubt_state_lookups_total",
 		"Lookups in the on-disk state, including those that the block cache or the page cache served.",
-		func(s *fsm.Stats) uint64 { return s.Internal.Reads.Lookups }).info("Stats", "state_lookups")
+		func(s *fsm.Stats) uint64 { return s.Reads.Lookups }).info("Stats", "state_lookups")
 	declare(state, "redoubt_state_disk_reads_total",
 		"Lookups that took 50 µs or more, and so probably read from the disk.",
-		func(s *fsm.Stats) uint64 { return s.Internal.Reads.Slow }).info("Stats", "state_disk_reads")
+		func(s *fsm.Stats) uint64 { return s.Reads.Slow }).info("Stats", "state_disk_reads")
 	declare(state, "redoubt_state_disk_read_seconds_total", "Total duration of redoubt_state_disk_reads_total.",
-		func(s *fsm.Stats) time.Duration { return time.Duration(s.Internal.Reads.SlowNanos) })
+		func(s *fsm.Stats) time.Duration { return time.Duration(s.Reads.SlowNanos) })
 	timed(nodeinfo.EventDiskRead, shortTimes, "redoubt_state_disk_wait_duration_seconds",
 		"Time for which disk reads held up a request or the applier, including queueing.")
 }

@@ -20,7 +20,7 @@ var (
 		}
 	}}
 	databasesWithKeys = databases.where(func(d database) bool { return d.index == 0 || d.DB[d.index].Keys > 0 })
-	databasesInUse    = databases.where(func(d database) bool { return d.index == 0 || d.Internal.DB[d.index].InUse })
+	databasesInUse    = databases.where(func(d database) bool { return d.index == 0 || d.Use[d.index].InUse })
 
 	// programs is absent until this node has loaded the scripts and functions.
 	programs = server.where(func(f *ServerFigures) bool { return f.HasPrograms })
@@ -52,15 +52,15 @@ func init() {
 	declare(databasesWithKeys, "redoubt_keys_expiring", "Keys with a TTL.",
 		func(d database) int64 { return d.DB[d.index].Expires })
 	declare(databasesInUse, "redoubt_database_bytes", "Size of a database.",
-		func(d database) int64 { return d.Internal.DB[d.index].Bytes })
+		func(d database) int64 { return d.Use[d.index].Bytes })
 	declare(databasesInUse, "redoubt_database_max_bytes", "Database size limit (dbN-maxmemory), or 0.",
-		func(d database) int64 { return d.Internal.DB[d.index].MaxMemory })
+		func(d database) int64 { return d.Use[d.index].MaxMemory })
 	declare(databasesInUse, "redoubt_database_hits_total", "Keyspace hits on this node.",
-		func(d database) uint64 { return d.Internal.DB[d.index].Hits })
+		func(d database) uint64 { return d.Use[d.index].Hits })
 	declare(databasesInUse, "redoubt_database_misses_total", "Keyspace misses on this node.",
-		func(d database) uint64 { return d.Internal.DB[d.index].Misses })
+		func(d database) uint64 { return d.Use[d.index].Misses })
 	declare(databasesInUse, "redoubt_database_evicted_keys_total", "Keys evicted from a database.",
-		func(d database) uint64 { return d.Internal.DB[d.index].Evicted })
+		func(d database) uint64 { return d.Use[d.index].Evicted })
 
 	declare(programs, "redoubt_scripts", "Scripts available to EVALSHA.",
 		func(f *ServerFigures) int64 { return f.Programs.Scripts }).info("Memory", "number_of_cached_scripts")

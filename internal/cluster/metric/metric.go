@@ -23,9 +23,8 @@
 // Go type determines the unit (see quantity). A name that ends in _total makes a counter. The call to info is optional,
 // and adds a field at the end of an INFO section.
 //
-// If the number is not in a [Sample] yet, add it to fsm.Stats, or to the Internal field of nodeinfo.Status or
-// [ServerFigures], whose other fields are permanent public API. Every replica applies a log entry, and may replay it
-// after a restart, so count in the server to count a client's command only once.
+// If the number is not in a [Sample] yet, add it to fsm.Stats, nodeinfo.Status or [ServerFigures]. Every replica
+// applies a log entry, and may replay it after a restart, so count in the server to count a client's command only once.
 package metric
 
 import (

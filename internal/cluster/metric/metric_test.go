@@ -17,7 +17,7 @@ func infoSample() *Sample {
 	s.Status.Archive.State = nodeinfo.ArchiveShipping
 	s.Server.HasPrograms = true
 	s.Server.Shards = &shard.Summary{}
-	s.Server.Internal.Replication = &nodeinfo.Replication{}
+	s.Server.Replication = &nodeinfo.Replication{}
 	return s
 }
 

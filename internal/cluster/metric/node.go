@@ -18,7 +18,7 @@ var (
 	Alarms = series("redoubt_alarm", "name level node_id peer shard",
 		"1 for each active alarm. The labels locate the fault; 0 means not applicable.",
 		func(s *Sample, add adder[int]) {
-			if alarms := s.Server.Internal.Alarms; alarms != nil {
+			if alarms := s.Server.Alarms; alarms != nil {
 				for _, a := range *alarms {
 					add(1, string(a.Name), string(a.Level), fmt.Sprint(a.Node), fmt.Sprint(a.Peer), fmt.Sprint(a.Shard))
 				}
@@ -63,10 +63,10 @@ func init() {
 		"Cluster disk space: 0 sufficient, 1 low (the data set cannot grow), 2 exhausted (no writes).",
 		func(s *nodeinfo.Status) int { return spaceLevels[s.Space] })
 	declare(status, "redoubt_requests_queued", "Costly requests that are waiting for their turn.",
-		func(s *nodeinfo.Status) uint64 { return s.Internal.Queued }).info("Stats", "queued_requests")
+		func(s *nodeinfo.Status) uint64 { return s.Queued }).info("Stats", "queued_requests")
 	declare(status, "redoubt_requests_dropped_total",
 		"Costly requests that were not executed because their clients had left or closed connections filled the queue.",
-		func(s *nodeinfo.Status) uint64 { return s.Internal.Dropped }).info("Stats", "dropped_requests")
+		func(s *nodeinfo.Status) uint64 { return s.Dropped }).info("Stats", "dropped_requests")
 	declare(figures, "redoubt_command_panics_total", "Commands that panicked. The stack trace is logged.",
 		func(f *node.Figures) uint64 { return f.Panics })
 	declare(figures, "redoubt_backups_running", "Backups being read from this node.",

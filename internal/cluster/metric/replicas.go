@@ -7,7 +7,7 @@ import (
 )
 
 // replicas describes the Redis replicas. It is absent unless replicate-for is set.
-var replicas = optional(func(s *Sample) *nodeinfo.Replication { return s.Server.Internal.Replication })
+var replicas = optional(func(s *Sample) *nodeinfo.Replication { return s.Server.Replication })
 
 func init() {
 	declare(replicas, "redoubt_replicas", "Redis replicas connected to this node.",

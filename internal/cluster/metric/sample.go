@@ -63,12 +63,9 @@ type ServerFigures struct {
 	HasPrograms bool
 	Shards      *shard.Summary // nil while sharding is off
 
-	// Internal is not part of the API. The pointers keep the struct comparable.
-	Internal struct {
-		Alarms      *alarm.List           // nil without alarms
-		Replication *nodeinfo.Replication // nil without replicate-for
-		Metrics     [maxIDs]int64         `json:"-"`
-	}
+	Alarms      *alarm.List           // nil without alarms
+	Replication *nodeinfo.Replication // nil without replicate-for
+	Metrics     [maxIDs]int64         `json:"-"`
 }
 
 // CommandStat is server.CommandStat.

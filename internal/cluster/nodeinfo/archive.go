@@ -40,8 +40,5 @@ type Archive struct {
 	Gaps  int    // ranges of the log that were dropped before they were archived, since this node started
 	Error string // why the last log or base snapshot upload failed, or why the archive is incomplete
 
-	// Internal is not part of the API.
-	Internal struct {
-		Superseded string // describes a timeline that has replaced this cluster, or is ""
-	}
+	Superseded string // describes a timeline that has replaced this cluster, or is ""
 }

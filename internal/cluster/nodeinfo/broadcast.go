@@ -13,13 +13,13 @@ type BroadcastHandler interface {
 	Heard(from uint64, messages [][]byte)
 	// Lost reports that messages from a node may have been lost. Node 0 means any node.
 	Lost(from uint64)
-}
-
-// MissHandler is a BroadcastHandler that wants to know which losses concern subscribers.
-type MissHandler interface {
 	// Missed reports that this node may lack a message that is acknowledged to its publisher. from is 0 if the node may
 	// be cut off from the log too.
 	Missed(from uint64)
+	// HeardNumbered is that of raftnode.BroadcastHandler.
+	HeardNumbered(from, run, first uint64, messages [][]byte)
+	// HasSubscribers tells a learner whether publishers must keep waiting for it.
+	HasSubscribers() bool
 }
 
 // Deliveries confirms that published messages reach the other nodes: see docs/internals/design/pubsub.md. Begin and

@@ -127,20 +127,17 @@ type Status struct {
 	Members   []Member
 	Unreached []uint64 // members to which the last attempt of this node to connect has failed
 
-	// Internal is not part of the API.
-	Internal struct {
-		Health     health.Summary
-		StuckEntry uint64 // the log entry whose execution does not finish, or 0
-		Halt       string // see history.Halt.Describe
-		Conflict   string // why this node refuses its leader without being halted, or ""
-		PowerWait  string // why a power failure leaves this node without a leader, or ""
-		Unverified bool   // this node was away for too long to check the history of its leader
-		Outdated   bool   // the state did not answer in time, so FSM has the last known statistics
-		Restore    RestoreSettings
-		Recent     Recent
-		// Queued and Dropped count the costly requests that are waiting, and those whose clients have given up.
-		Queued, Dropped uint64
-	}
+	Health     health.Summary
+	StuckEntry uint64 // the log entry whose execution does not finish, or 0
+	Halt       string // see history.Halt.Describe
+	Conflict   string // why this node refuses its leader without being halted, or ""
+	PowerWait  string // why a power failure leaves this node without a leader, or ""
+	Unverified bool   // this node was away for too long to check the history of its leader
+	Outdated   bool   // the state did not answer in time, so FSM has the last known statistics
+	Restore    RestoreSettings
+	Recent     Recent
+	// Queued and Dropped count the costly requests that are waiting, and those whose clients have given up.
+	Queued, Dropped uint64
 
 	Healings map[uint64]Healings // by id, of the members that have healed
 

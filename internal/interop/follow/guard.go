@@ -38,7 +38,7 @@ func (t *turn) checkRestart(ctx context.Context, before *following.Following, ma
 		keys += keysOf(info)
 	}
 	status := t.Engine.Status()
-	if restarted && status.Internal.Outdated {
+	if restarted && status.Outdated {
 		return errors.New("the source seems to have restarted, and this node is too busy to count its own keys")
 	}
 	present := int64(0)

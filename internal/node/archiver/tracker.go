@@ -355,7 +355,7 @@ func (tr *tracker) status(s raftnode.Status) nodeinfo.Archive {
 		Gaps:      tr.gaps,
 		Error:     cmp.Or(t.refusal.why, t.ship, t.base, t.prune),
 	}
-	a.Internal.Superseded = t.superseded
+	a.Superseded = t.superseded
 	a.Bytes = own.Usage.Bytes
 	a.Objects = own.Usage.Objects
 	a.Shortened = own.Usage.Shortened

@@ -48,15 +48,15 @@ func NewAgent(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Agent 
 	d := NewAsker(peers)
 	d.clock = clock.Steady()
 	d.gate = join.NewGate(secrets, d.clock)
-	d.hasSecret = secrets.Internal().HasSecret()
+	d.hasSecret = secrets.HasSecret()
 	d.Set(first)
-	peers.Internal().SetReception(func() ([]byte, error) { return d.Answer().Encode() }, d.noteCaller)
+	peers.SetReception(func() ([]byte, error) { return d.Answer().Encode() }, d.noteCaller)
 	return d
 }
 
 // NewAsker returns an Agent that only sends inquiries, for a running node.
 func NewAsker(peers *transport.TCP) *Agent {
-	return &Agent{id: rand.Text(), peers: peers, names: dial.Dialer{Network: peers.Internal().Network()}}
+	return &Agent{id: rand.Text(), peers: peers, names: dial.Dialer{Network: peers.Network()}}
 }
 
 // NewClientAsker returns an Agent without a transport, which can only query client ports.

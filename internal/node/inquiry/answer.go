@@ -97,7 +97,7 @@ type Answer struct {
 	// Choice is the ID of the recovery token with which the node waits. IsReady is set if it is about to build.
 	Choice  uint32 `json:"choice,omitempty"`
 	IsReady bool   `json:"ready,omitempty"`
-	// Claimant is the address of a possible member that has moved: see raftnode.Internal.Claimant.
+	// Claimant is the address of a possible member that has moved: see raftnode.Claimant.
 	Claimant string `json:"claimant,omitempty"`
 	// Shards has the Raft addresses of all shards that the node knows. Shard is 0 if it does not know its own number.
 	Shard  uint32              `json:"shard,omitempty"`
@@ -128,7 +128,7 @@ func (a Answer) Data() history.Copy {
 	c := id.Copy()
 	c.Holder.Addr = a.RaftAddr
 	c.Installation = a.Installation
-	c.Incarnations = a.Roster().Internal.Incarnations
+	c.Incarnations = a.Roster().Incarnations
 	c.Timeline = a.Timeline
 	switch {
 	case a.State == Bad, a.State == Member && a.Old:

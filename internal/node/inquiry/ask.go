@@ -92,7 +92,7 @@ func withoutAliases(answers []Answer) []Answer {
 }
 
 func (d *Agent) askPeer(ctx context.Context, at string) Answer {
-	encoded, _, err := d.peers.Internal().Inquire(ctx, at, probeHello(0))
+	encoded, _, err := d.peers.Inquire(ctx, at, probeHello(0))
 	if clusterID, ok := refusingCluster(err); ok {
 		return d.askEarlier(ctx, at, clusterID)
 	}

@@ -30,7 +30,7 @@ func refusingCluster(err error) (guess uint64, ok bool) {
 }
 
 func (d *Agent) askEarlier(ctx context.Context, at string, clusterID uint64) Answer {
-	_, h, err := d.peers.Internal().Inquire(ctx, at, probeHello(clusterID))
+	_, h, err := d.peers.Inquire(ctx, at, probeHello(clusterID))
 	var refused *transport.RefusedError
 	switch {
 	case err == nil && h.ClusterID != 0:

@@ -228,7 +228,7 @@ func (s seed) login(user, password string) error {
 
 // join sends RAFT JOIN, and returns the members. During a rollover it falls back on the former secrets.
 func (s seed) join(secrets *wire.Secrets, request []string) (members []byte, err error) {
-	for _, offer := range secrets.Internal().Offers() {
+	for _, offer := range secrets.Offers() {
 		if offer == nil {
 			members, err = s.ask(append([]string{"RAFT", "JOIN"}, request...)...)
 		} else {

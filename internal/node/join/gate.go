@@ -49,7 +49,7 @@ func NewGate(secrets *wire.Secrets, clock func() time.Duration) *Gate {
 // Challenge answers RAFT CHALLENGE.
 func (g *Gate) Challenge(nonce []byte) resp.Reply {
 	switch {
-	case !g.secrets.Internal().HasSecret():
+	case !g.secrets.HasSecret():
 		return errNoSecret
 	case len(nonce) != nonceHex:
 		return errNonce
@@ -113,7 +113,7 @@ func (g *Gate) CheckProof(request [][]byte) (*wire.Keys, resp.Reply) {
 		return nil, resp.Reply{}
 	case !proven:
 		return nil, errNoProof
-	case !secrets.Internal().HasSecret():
+	case !secrets.HasSecret():
 		return nil, errNoSecret
 	}
 	last := len(request) - 1

@@ -75,7 +75,7 @@ func (p prediction) isCostly() bool { return p.total >= costly }
 
 // predict adds up the cost of calls. The node's own requests are never costly.
 func (l *Lane) predict(req *fsm.Request, calls []fsm.Call) (p prediction) {
-	if req.Internal.Origin == nil {
+	if req.Origin == nil {
 		return p
 	}
 	for i := range calls {
@@ -115,7 +115,7 @@ func (l *Lane) addCall(p *prediction, calls []fsm.Call, i int) time.Duration {
 // Portion returns how many of a pipeline's calls to propose together. It only ends before a call that is known to be
 // costly: one that does not fit in the window, or that would make the cheap calls before it wait.
 func (l *Lane) Portion(req *fsm.Request, calls []fsm.Call) int {
-	if len(calls) == 1 || req.Internal.Origin == nil {
+	if len(calls) == 1 || req.Origin == nil {
 		return len(calls)
 	}
 	var p prediction

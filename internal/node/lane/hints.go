@@ -60,7 +60,7 @@ func (l *Lane) NoteChanges(h Hint, req *fsm.Request) {
 		return
 	}
 	t := &l.hints
-	if req.Internal.Cold && slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return c.Script }) {
+	if req.Cold && slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return c.Script }) {
 		t.cold.set(h.kind, coldRuns)
 	} else if left := t.cold.get(h.kind); left > 0 {
 		t.cold.set(h.kind, left-1)

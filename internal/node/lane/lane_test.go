@@ -69,7 +69,7 @@ func wait(signal <-chan struct{}, limit, _ time.Duration) error {
 
 func (r rig) request(lines ...string) *fsm.Request {
 	req := &fsm.Request{}
-	req.Internal.Origin = &client{name: "worker"}
+	req.Origin = &client{name: "worker"}
 	for _, line := range lines {
 		var args [][]byte
 		for word := range strings.FieldsSeq(line) {
@@ -82,10 +82,10 @@ func (r rig) request(lines ...string) *fsm.Request {
 
 // apply imitates the applier, which executes a request's first call in the given time.
 func (r rig) apply(req *fsm.Request, took time.Duration) {
-	run := r.Begin(load.Metered{Args: req.Calls[0].Args, Origin: req.Internal.Origin, Logged: true})
+	run := r.Begin(load.Metered{Args: req.Calls[0].Args, Origin: req.Origin, Logged: true})
 	run.Lap(load.Lap{Units: int64(costly / unitTime)})
 	time.Sleep(took)
-	req.Internal.Timed += run.End(load.Lap{Ran: int64(took - firstSlice)})
+	req.Timed += run.End(load.Lap{Ran: int64(took - firstSlice)})
 	r.NoteApply(took)
 }
 
@@ -119,7 +119,7 @@ func TestPrediction(t *testing.T) {
 			}
 		}
 		own := r.request("LREM big 0 x")
-		own.Internal.Origin = nil
+		own.Origin = nil
 		if !r.Bypasses(own) {
 			t.Error("the node's own request queues")
 		}
@@ -264,7 +264,7 @@ func TestWaitingEnds(t *testing.T) {
 			r.learn(pop, time.Second)
 			time.AfterFunc(c.held, r.enter(r.request(c.line)).Leave)
 			req := r.request(c.line)
-			req.Internal.Origin = &client{leaves: time.Now().Add(100 * time.Millisecond), leavesAs: c.attention}
+			req.Origin = &client{leaves: time.Now().Add(100 * time.Millisecond), leavesAs: c.attention}
 			turn, err := r.EnterWrite(req, req.Calls, wait)
 			turn.Leave()
 			time.Sleep(time.Hour)
@@ -284,7 +284,7 @@ func TestDepartedClientsFillOnlyTheirOwnQueue(t *testing.T) {
 		first := r.enter(r.request(slow))
 		refuses := func(line string, c *client) bool {
 			req, refused := r.request(line), make(chan bool, 1)
-			req.Internal.Origin = c
+			req.Origin = c
 			go func() {
 				turn, err := r.EnterWrite(req, req.Calls, wait)
 				turn.Leave()
@@ -315,7 +315,7 @@ func (r rig) beginRead(line string) (_ *Reading, _ load.Run, proceeds bool) {
 	req := r.request(line)
 	req.Clock = func() int64 { return int64(r.clock()) }
 	reading := r.BeginRead(req)
-	run := reading.Begin(load.Metered{Args: req.Calls[0].Args, Origin: req.Internal.Origin})
+	run := reading.Begin(load.Metered{Args: req.Calls[0].Args, Origin: req.Origin})
 	return reading, run, run.Lap(load.Lap{Units: int64(costly / unitTime)})
 }
 
@@ -334,9 +334,9 @@ func TestReadsTakeTurns(t *testing.T) {
 		}
 
 		timed, _, _ := r.beginRead("KEYS *")
-		timed.req.Internal.SearchDeadline = int64(r.clock() + time.Second)
-		if err := timed.Wait(wait); err != nil || timed.req.Internal.Queued != int64(time.Second) {
-			t.Errorf("with a deadline: %v after %d ns", err, timed.req.Internal.Queued)
+		timed.req.SearchDeadline = int64(r.clock() + time.Second)
+		if err := timed.Wait(wait); err != nil || timed.req.Queued != int64(time.Second) {
+			t.Errorf("with a deadline: %v after %d ns", err, timed.req.Queued)
 		}
 		timed.End()
 

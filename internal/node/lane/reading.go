@@ -39,11 +39,11 @@ type Reading struct {
 func (l *Lane) BeginRead(req *fsm.Request) *Reading {
 	l.NoteCheap(req)
 	mayBeCostly := func(c fsm.Call) bool { return c.Slow || !c.Read || len(c.Args) >= manyArgs }
-	if req.Internal.Origin == nil || !slices.ContainsFunc(req.Calls, mayBeCostly) {
+	if req.Origin == nil || !slices.ContainsFunc(req.Calls, mayBeCostly) {
 		return nil
 	}
 	r := &Reading{lane: l, req: req}
-	req.Internal.Meter = r
+	req.Meter = r
 	return r
 }
 
@@ -79,14 +79,14 @@ func (r *Reading) MustWait() bool { return r != nil && r.refused }
 // Wait waits for a turn, or until the TIMEOUT of a search has passed.
 func (r *Reading) Wait(wait Wait) (err error) {
 	limit := never
-	if deadline := r.req.Internal.SearchDeadline; deadline != 0 {
+	if deadline := r.req.SearchDeadline; deadline != 0 {
 		limit = time.Duration(deadline - r.req.Clock())
 	}
 	begun := r.lane.clock()
 	turn := &Turn{usage: r.usage, expendable: command.AreExpendable(r.req.Calls)}
 	r.turn, err = r.lane.enter(r.req, turn, r.flow, limit, wait)
 	scheduling.AwaitPoll() // reads that hand their turns to each other would never let Go poll the network
-	r.req.Internal.Queued = int64(r.lane.clock() - begun)
+	r.req.Queued = int64(r.lane.clock() - begun)
 	r.refused = false
 	r.progress = load.Lap{}
 	return err
@@ -101,7 +101,7 @@ func (r *Reading) leave() {
 func (r *Reading) End() {
 	if r != nil {
 		r.leave()
-		r.req.Internal.Meter = nil
-		r.req.Internal.Queued = 0
+		r.req.Meter = nil
+		r.req.Queued = 0
 	}
 }

@@ -45,7 +45,7 @@ func (u usage) plus(more usage) usage {
 }
 
 func (l *Lane) describe(req *fsm.Request, c *fsm.Call, logged bool) usageKey {
-	return newUsageKey(l.table.Find(c.Args), c, req.Internal.Origin, logged)
+	return newUsageKey(l.table.Find(c.Args), c, req.Origin, logged)
 }
 
 func newUsageKey(spec *command.Spec, c *fsm.Call, origin load.Origin, logged bool) usageKey {

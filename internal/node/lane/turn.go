@@ -34,7 +34,7 @@ type Turn struct {
 	usage  usageKey
 	since  time.Duration
 	signal chan struct{} // tells the request that granted or due has changed
-	timed  int64         // the request's Internal.Timed before the turn
+	timed  int64         // the request's Timed before the turn
 
 	expendable bool // its calls only read or pop
 
@@ -57,7 +57,7 @@ func (l *Lane) Bypasses(req *fsm.Request) bool {
 
 // NoteCheap records that a client would benefit from a pause between long writes.
 func (l *Lane) NoteCheap(req *fsm.Request) {
-	if req.Internal.Origin != nil && req.Tentative == fsm.TryNothing {
+	if req.Origin != nil && req.Tentative == fsm.TryNothing {
 		l.pacer.noteCheap(req.Client)
 	}
 }
@@ -89,12 +89,12 @@ func (l *Lane) EnterDraft(req *fsm.Request, c *fsm.Call, wait Wait) (*Turn, erro
 
 // enter waits for a turn. It returns neither a turn nor an error after limit.
 func (l *Lane) enter(req *fsm.Request, t *Turn, id flowID, limit time.Duration, wait Wait) (*Turn, error) {
-	origin := req.Internal.Origin
+	origin := req.Origin
 	if origin != nil && !t.expendable && l.isFull(id) && !origin.Backlog().Admitted {
 		l.tally.add(l.clock(), t.usage, usage{dropped: 1})
 		return nil, nodeinfo.ErrBusy
 	}
-	t.timed = req.Internal.Timed
+	t.timed = req.Timed
 	load.NoteWait(origin, phase.Queue)
 	queued := !l.enqueue(t, id)
 	if queued {
@@ -102,7 +102,7 @@ func (l *Lane) enter(req *fsm.Request, t *Turn, id flowID, limit time.Duration, 
 	}
 	granted, err := t.await(origin, limit, wait)
 	if queued {
-		req.Internal.Waits.AddNanos(phase.Queue, int64(l.clock()-t.since))
+		req.Waits.AddNanos(phase.Queue, int64(l.clock()-t.since))
 	}
 	if err != nil || !granted {
 		l.remove(t)
@@ -186,7 +186,7 @@ func (t *Turn) NoteExecuted(req *fsm.Request) {
 	l := t.lane
 	l.pacer.noteIdle(l.idleTime() - t.idleBefore)
 	// The meter does not see a call that has become cheap.
-	if timed := time.Duration(req.Internal.Timed - t.timed); timed < t.each/4 {
+	if timed := time.Duration(req.Timed - t.timed); timed < t.each/4 {
 		l.costs.set(t.shape, average(l.costs.get(t.shape), timed))
 		if t.exact != t.shape { // so that a cheap key escapes the guess, which other keys may keep high
 			l.costs.set(t.exact, timed)

@@ -49,7 +49,7 @@ func (p *Proposer) logWithin(allowance int64, calls []fsm.Call) (reply resp.Repl
 		return reply, errBackingOff
 	}
 	req := &fsm.Request{Calls: calls, Users: fsm.Unchecked}
-	req.Internal.Allowance = allowance
+	req.Allowance = allowance
 	if err := p.write(req); err != nil {
 		return reply, err
 	}

@@ -33,7 +33,7 @@ type Sweeper struct {
 	Allowance func() (bytes int64, ok bool) // see disk.Monitor.DeletionAllowance
 	AwaitDisk func() bool                   // see disk.Monitor.AwaitAllowance
 	MayBuild  func() bool                   // whether search indexes may grow
-	// Load loads the rows of the next expired keys: see fsm.Machine.Internal.
+	// Load loads the rows of the next expired keys: see fsm.Machine.LoadExpired.
 	Load  func(limit int, waitMax time.Duration) (ready int, waited time.Duration)
 	Sleep func(time.Duration)
 
@@ -54,7 +54,7 @@ type Sweeper struct {
 func (s *Sweeper) CatchUp(leading func() bool) {
 	sweeps, before := int64(1), s.Memory()
 	start, loadTime := s.Proposer.clock(), loadTimeMin
-	expiring := before.Internal.Expiring // cold sweeps are long enough if they keep the count below this
+	expiring := before.Expiring // cold sweeps are long enough if they keep the count below this
 	for leading() && s.Due() {
 		count, limit := int(sweeps), s.limit()
 		var waited time.Duration
@@ -74,7 +74,7 @@ func (s *Sweeper) CatchUp(leading func() bool) {
 			sweeps *= 2
 		}
 		sweeps = max(min(sweeps, 2*swept/SweepMax, sweepsMax), 1)
-		if after.Internal.Expiring >= expiring {
+		if after.Expiring >= expiring {
 			loadTime = min(2*loadTime, loadTimeMax)
 		} else {
 			loadTime = max(loadTime/2, loadTimeMin)
@@ -96,7 +96,7 @@ func (s *Sweeper) Reclaim(needed func() bool, timeout time.Duration) {
 			continue
 		}
 		// Keys that have expired since the sweep do not count, or a steady trickle would keep the write waiting.
-		if found == 0 || !s.Memory().Internal.SweepBacklog {
+		if found == 0 || !s.Memory().SweepBacklog {
 			return
 		}
 	}

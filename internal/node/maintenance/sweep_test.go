@@ -55,7 +55,7 @@ func TestConcurrentSweepsShareTheAllowance(t *testing.T) {
 		s := Sweeper{Allowance: func() (int64, bool) { return allowance, true }, MayBuild: always, Load: allCached}
 		var got []int64
 		write := func(req *fsm.Request) error {
-			got = append(got, req.Internal.Allowance)
+			got = append(got, req.Allowance)
 			if len(got) < 3 {
 				return s.AdvanceTime() // while this sweep is in flight
 			}
@@ -109,7 +109,7 @@ func TestColdSweepsYield(t *testing.T) {
 			Due:       func() bool { return left() > 0 },
 			Memory: func() fsm.Memory {
 				state.DataBytes = left()
-				state.Internal.Expiring = left()
+				state.Expiring = left()
 				return state
 			},
 			Load: func(limit int, waitMax time.Duration) (int, time.Duration) {

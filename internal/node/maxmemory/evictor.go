@@ -78,7 +78,7 @@ func (e *Evictor) wait(ctx context.Context) (noticed bool) {
 		case <-end.C:
 		case <-ctx.Done():
 		}
-		return noticed && e.State.Memory().Internal.Excess > 0
+		return noticed && e.State.Memory().Excess > 0
 	}
 }
 
@@ -86,7 +86,7 @@ func (e *Evictor) wait(ctx context.Context) (noticed bool) {
 // wait.
 func (e *Evictor) excess(inFlight int64) (bytes int64, slight bool) {
 	m := e.State.Memory()
-	bytes = m.Internal.Excess - inFlight
+	bytes = m.Excess - inFlight
 	return bytes, !anyEvictable(m, func(m fsm.Memory) bool {
 		return m.Over() && bytes >= margin(m.Limit)/slightDivisor
 	})
@@ -95,7 +95,7 @@ func (e *Evictor) excess(inFlight int64) (bytes int64, slight bool) {
 // anyEvictable reports whether the data set or any database has keys to evict, and meets a condition.
 func anyEvictable(m fsm.Memory, meets func(fsm.Memory) bool) bool {
 	for db := range fsm.Databases {
-		if d := m.Internal.Database(db); d.Evictable && meets(d) {
+		if d := m.Database(db); d.Evictable && meets(d) {
 			return true
 		}
 	}

@@ -25,7 +25,7 @@ func (s *fakeState) Memory() fsm.Memory {
 		DataBytes: s.bytes.Load(),
 		Evictable: true,
 	}
-	m.Internal.Excess = max(m.DataBytes-testLimit, 0)
+	m.Excess = max(m.DataBytes-testLimit, 0)
 	return m
 }
 

@@ -292,7 +292,7 @@ func (v *verifier) breakRange(why error) error {
 func (v *verifier) checkBase(ctx context.Context, m archive.Manifest, dir string) error {
 	opts := v.opts
 	if v.replay != nil {
-		opts.Memory = fsm.Options{Internal: opts.Memory.Internal} // a second state needs no caches
+		opts.Memory = fsm.Options{Sizes: opts.Memory.Sizes} // a second state needs no caches
 	}
 	base, err := openBase(ctx, opts, v.history, m, dir, &v.progress)
 	if err != nil {

@@ -62,10 +62,10 @@ func (s *Survivor) Describe() (d Description, err error) {
 		return d, err
 	}
 	roster, err := raftnode.DecodeRoster(d.Membership)
-	stored, _ := s.log.Internal().Durable()
+	stored, _ := s.log.Durable()
 	c := s.dir.Identity().Copy()
 	c.Timeline = stored
-	c.Epochs = roster.Internal.Epochs
+	c.Epochs = roster.Epochs
 	if len(c.Epochs) == 0 { // releases up to 0.9.0 store no durable index
 		c.Durable = max(c.Durable, s.Committed)
 		c.LastWrite = cmp.Or(LastLogged(s.log, stored.Durable, c.Durable), stored.LastWrite)
@@ -73,9 +73,9 @@ func (s *Survivor) Describe() (d Description, err error) {
 	c.Term = s.Last.Term
 	c.Last = s.Last.Index
 	c.Tail = LastLogged(s.log, c.Durable, c.Last)
-	c.Incarnations = roster.Internal.Incarnations
+	c.Incarnations = roster.Incarnations
 	c.Halt = s.Halt
-	c.Contradicted = s.log.Internal().Conflict() != ""
+	c.Contradicted = s.log.Conflict() != ""
 	c.Defect = s.Corrupt
 	d.Copy = c
 	return d, err
@@ -115,7 +115,7 @@ func (s *Survivor) lastMembership() ([]byte, error) {
 
 // LastLogged returns the last write among the entries in (after, last], or zero.
 func LastLogged(log *raftlog.Log, after, last uint64) history.Write {
-	return log.Internal().LastWrite(after, last, writeIn)
+	return log.LastWrite(after, last, writeIn)
 }
 
 // CopyDirectory is like Restore, but takes the state from a locked data directory, and applies all of its log.

@@ -119,8 +119,8 @@ func (r *replayer) openState(opts Options, dir string) error {
 // warm loads the caches in the background, as a node does at startup.
 func (r *replayer) warm() {
 	r.warming.Go(func() {
-		r.machine.WarmCache()
-		r.machine.WarmInfos()
+		r.machine.WarmCache(unpaced)
+		r.machine.WarmInfos(unpaced)
 	})
 }
 
@@ -222,3 +222,5 @@ func (r *replayer) check(want archive.Hash, name string) error {
 	}
 	return nil
 }
+
+func unpaced(int64) {}

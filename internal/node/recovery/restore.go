@@ -187,7 +187,7 @@ func bootstrapCluster(
 	}
 	logTime, ahead := m.Time()
 	source := history.Copy{Timeline: history.Timeline{
-		Epochs:    parent.Internal.Epochs,
+		Epochs:    parent.Epochs,
 		Durable:   at.Index,
 		LastWrite: history.Write{Index: at.Index, Time: logTime - ahead},
 	}}

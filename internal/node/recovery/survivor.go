@@ -97,7 +97,7 @@ func (s *Survivor) open() error {
 		return err
 	}
 	s.Corrupt = s.log.Corrupt()
-	evidence, err := s.log.Internal().Evidence()
+	evidence, err := s.log.Evidence()
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 	}
 	m := r.machine.Load() // only Restore replaces the machine, and it runs on this goroutine
 	err := m.Apply(converted)
-	r.NoteRows(m.Internal().TakeGrowth())
+	r.NoteRows(m.TakeGrowth())
 	r.applying.Store(0)
 	if err == nil {
 		err = r.clearStuck()
@@ -38,12 +38,12 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 	if waited > 0 {
 		r.NoteDiskWait(waited)
 	}
-	r.unflushed.Add(int64(took-waited) + m.Internal().TakeWriteWaits()/replayOverlap)
+	r.unflushed.Add(int64(took-waited) + m.TakeWriteWaits()/replayOverlap)
 	r.buffer.clear()
 	if err == nil {
 		err = r.followFsync()
 	}
-	if m.Memory().Internal.Excess > 0 {
+	if m.Memory().Excess > 0 {
 		await.Notify(r.overLimit)
 	}
 	return err
@@ -51,12 +51,12 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 
 // LastDiskWait returns how much of the last Apply was spent waiting for cold rows.
 func (r *Replica) LastDiskWait() time.Duration {
-	return time.Duration(r.machine.Load().Internal().LastDiskWait())
+	return time.Duration(r.machine.Load().LastDiskWait())
 }
 
 // LocalReadTime returns the total time that Apply has spent on reads for this node's clients.
 func (r *Replica) LocalReadTime() time.Duration {
-	return time.Duration(r.machine.Load().Internal().LocalReadTime())
+	return time.Duration(r.machine.Load().LocalReadTime())
 }
 
 // Convert converts Raft entries to state machine entries, for replay.
@@ -93,13 +93,13 @@ func (b *entryBuffer) convert(entries []raftnode.Entry) []fsm.Entry {
 			b.batches = append(b.batches, batch)
 		}
 		b.entries = append(b.entries, fsm.Entry{
-			Position: fsm.Position{Index: e.Index, Term: e.Term},
-			Time:     e.Time,
-			Ahead:    e.Ahead,
-			Seed:     e.Seed,
-			Batches:  slices.Clip(b.batches[first:]),
-			Meta:     e.Meta,
-			Internal: e.Internal,
+			Position:    fsm.Position{Index: e.Index, Term: e.Term},
+			Time:        e.Time,
+			Ahead:       e.Ahead,
+			Seed:        e.Seed,
+			Batches:     slices.Clip(b.batches[first:]),
+			Meta:        e.Meta,
+			AcceptsLoss: e.AcceptsLoss,
 		})
 	}
 	return b.entries

@@ -160,8 +160,8 @@ func (r *Replica) open(name string, expect bool) (*fsm.Machine, error) {
 	if used := m.Settings().Commands; used > int64(r.newestCommands) {
 		return nil, errors.Join(command.CommandsTooNew(used, r.newestCommands), m.Close())
 	}
-	m.Internal().OnDiskWait(func(nanos int64) { r.NoteDiskWait(time.Duration(nanos)) })
-	m.Internal().SetMeter(r.Meter)
+	m.OnDiskWait(func(nanos int64) { r.NoteDiskWait(time.Duration(nanos)) })
+	m.SetMeter(r.Meter)
 	await.Notify(r.cold)
 	return m, nil
 }
@@ -229,7 +229,7 @@ func (r *Replica) Memory() fsm.Memory { return r.machine.Load().Memory() }
 func (r *Replica) PeakDataBytes() int64 { return r.machine.Load().PeakDataBytes() }
 
 // Work returns the disk space that flushes and compactions use or will need.
-func (r *Replica) Work() engine.Work { return r.machine.Load().Internal().Work() }
+func (r *Replica) Work() engine.Work { return r.machine.Load().Work() }
 
 // Settings returns the cluster settings.
 func (r *Replica) Settings() fsm.Settings { return r.machine.Load().Settings() }
@@ -343,11 +343,11 @@ func (r *Replica) FirstCostly(req *fsm.Request, calls []fsm.Call, mayBlock bool)
 }
 
 // IsCold reports whether LoadRows has anything to do. It does not block.
-func (r *Replica) IsCold(calls []fsm.Call) bool { return r.machine.Load().Internal().IsCold(calls) }
+func (r *Replica) IsCold(calls []fsm.Call) bool { return r.machine.Load().IsCold(calls) }
 
 // LoadRows loads the rows of calls that are about to be proposed, and returns how many calls are ready.
 func (r *Replica) LoadRows(req *fsm.Request, calls []fsm.Call) int {
-	return r.machine.Load().Internal().Load(req, calls)
+	return r.machine.Load().Load(req, calls)
 }
 
 // ExpireDue reports whether any keys have expired by the given time.

@@ -15,7 +15,7 @@ func (r *Replica) TransferFS() vfs.FS {
 
 // Verify implements raftnode.StateMachine, for a state that was received through TransferFS.
 func (r *Replica) Verify(dir string) error {
-	return r.machine.Load().Internal().VerifyRows(r.Bulk.FS(r.dir.FS()), dir)
+	return r.machine.Load().VerifyRows(r.Bulk.FS(r.dir.FS()), dir)
 }
 
 // verifyingFS verifies each table that it has created when the table is closed.

@@ -61,7 +61,7 @@ func (a *admission) reserve(req *fsm.Request, calls []fsm.Call) (l limits, reser
 	if a.lacksCommands() {
 		l.commands = a.settings().Commands
 	}
-	reserved.disk, l.admitted = a.claimDisk(calls, req.Internal.Needed)
+	reserved.disk, l.admitted = a.claimDisk(calls, req.Needed)
 	if l.admitted == addsData {
 		reserved.memory, l.full = a.reserveRoom(req, calls)
 	}
@@ -169,8 +169,8 @@ func (a *admission) awaitRoom(req *fsm.Request, calls []fsm.Call, r room) bool {
 	if a.budgets[r.limit].TryReserve(memory(), r.bytes) {
 		return true
 	}
-	load.NoteWait(req.Internal.Origin, phase.Memory)
-	defer req.Internal.Waits.AddSince(phase.Memory, time.Now())
+	load.NoteWait(req.Origin, phase.Memory)
+	defer req.Waits.AddSince(phase.Memory, time.Now())
 	over := func() bool { return memory().Over() }
 	for tries := 0; !a.waits.Reserve(&a.budgets[r.limit], r.bytes, memory, a.timeout); tries++ {
 		a.reclaim(over, a.timeout)
@@ -208,8 +208,8 @@ func (a *admission) releaseRoom(reserved []room) {
 func (a *admission) memoryFor(m *fsm.Memory, limit int, calls []fsm.Call) fsm.Memory {
 	switch {
 	case limit != dataSet:
-		return m.Internal.Database(limit)
-	case m.Internal.HiddenBytes == 0,
+		return m.Database(limit)
+	case m.HiddenBytes == 0,
 		slices.ContainsFunc(calls, isPiece) && a.settings().Version < gate.UnchargedHiddenRows:
 		return *m
 	}
@@ -232,24 +232,24 @@ func (a *admission) neededRoom(m *fsm.Memory, calls []fsm.Call) (needed []room) 
 		if m.MaxMemory > 0 && (a.writesWith(c, command.DenyOOM) || isWritingScript(c) && isEvicting(*m)) {
 			bytes[dataSet] += size
 		}
-		if !m.Internal.LimitsDatabases() {
+		if !m.LimitsDatabases() {
 			continue
 		}
 		if db, grows := a.grownDatabase(c); grows {
 			bytes[db] += size
-		} else if isWritingScript(c) && isEvicting(m.Internal.Database(c.DB)) {
+		} else if isWritingScript(c) && isEvicting(m.Database(c.DB)) {
 			bytes[c.DB] += size
 		}
 	}
 	for limit, size := range &bytes {
-		if size > 0 && (limit == dataSet || m.Internal.Database(limit).MaxMemory > 0) {
+		if size > 0 && (limit == dataSet || m.Database(limit).MaxMemory > 0) {
 			needed = append(needed, room{limit: limit, bytes: size})
 		}
 	}
 	return needed
 }
 
-func hasLimits(m *fsm.Memory) bool { return m.MaxMemory > 0 || m.Internal.LimitsDatabases() }
+func hasLimits(m *fsm.Memory) bool { return m.MaxMemory > 0 || m.LimitsDatabases() }
 
 func isEvicting(m fsm.Memory) bool { return m.Over() && m.Evictable }
 
@@ -262,7 +262,7 @@ func (a *admission) grownDatabase(c *fsm.Call) (db int, grows bool) {
 	case c.Read && !command.StandsForWrite(c):
 		return 0, false
 	case isPiece(*c):
-		return a.memory().Internal.SpreadDB, true
+		return a.memory().SpreadDB, true
 	}
 	db, grows = a.table.Find(c.Args).GrownDatabase(c.DB, c.Args)
 	return db, grows && db >= 0 && db < fsm.Databases
@@ -280,7 +280,7 @@ func (a *admission) lacksRoom(c *fsm.Call, full limitSet) bool {
 // failsScripts reports whether calls include a script that would find the data set or its database full.
 func failsScripts(m *fsm.Memory, calls []fsm.Call) bool {
 	return hasLimits(m) && slices.ContainsFunc(calls, func(c fsm.Call) bool {
-		return isWritingScript(&c) && (command.IsOutOfMemory(*m) || command.IsOutOfMemory(m.Internal.Database(c.DB)))
+		return isWritingScript(&c) && (command.IsOutOfMemory(*m) || command.IsOutOfMemory(m.Database(c.DB)))
 	})
 }
 

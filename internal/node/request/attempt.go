@@ -77,7 +77,7 @@ func (e *Executor) plan(req *fsm.Request, calls []fsm.Call) plan {
 		p.calls = calls[:large]
 	}
 	switch costly := e.firstCostly(req, p.calls, true); {
-	case costly == 0 && calls[0].Internal.Unit.InTransaction():
+	case costly == 0 && calls[0].Unit.InTransaction():
 		p = plan{calls: command.FirstUnit(p.calls), try: e.readUnlessChanging}
 	case costly == 0:
 		read := func(part *fsm.Request) outcome { return e.readSeparately(req.Calls, part) }

@@ -28,7 +28,7 @@ import (
 
 // dropError returns the error with which a request that has waited is dropped, or nil if it has to be executed.
 func dropError(req *fsm.Request, waitedForLeader bool) error {
-	origin := req.Internal.Origin
+	origin := req.Origin
 	attention := load.Waiting
 	if origin != nil {
 		attention = origin.Attention() // also while the client is connected, to learn that it waits
@@ -57,7 +57,7 @@ func skipToWrite(req *fsm.Request) bool {
 		return false
 	}
 	for _, c := range rest[:n] {
-		req.Replies = append(req.Replies, c.Internal.Unit.Failure(resp.Skipped))
+		req.Replies = append(req.Replies, c.Unit.Failure(resp.Skipped))
 	}
 	return true
 }
@@ -73,9 +73,9 @@ func newProposal() *raftnode.Proposal {
 func awaited(req *fsm.Request) func() bool {
 	abandoned := req.Abandoned
 	switch {
-	case !command.ReturnsRemoved(req.Calls), req.Internal.Origin == nil && abandoned == nil:
+	case !command.ReturnsRemoved(req.Calls), req.Origin == nil && abandoned == nil:
 		return nil
-	case req.Internal.Origin == nil, abandoned == nil:
+	case req.Origin == nil, abandoned == nil:
 		// A batch of blocked clients counts as abandoned once one of them has left or timed out. The others still wait.
 		return func() bool { return true }
 	}

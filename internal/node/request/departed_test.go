@@ -37,7 +37,7 @@ func TestLockedKeysKeepWritesOfDepartedClients(t *testing.T) {
 		release := sync.OnceFunc(lockKey(t, n, "q"))
 		n.beforeReceive = func(<-chan struct{}) { release() }
 		req := clientRequest(n, c.line)
-		req.Internal.Origin = departed{attention: c.attention}
+		req.Origin = departed{attention: c.attention}
 		req.Abandoned = func() bool { return true }
 		err := n.Do(req)
 		if length, _ := n.must(clientRequest(n, "LLEN q")); !errors.Is(err, c.want) || length != c.length {

@@ -65,12 +65,12 @@ func mayBeLarge(req *fsm.Request) bool {
 // firstLarge returns the index of the first call that should be drafted, or -1. A call that has exceeded its allowance
 // was logged, so any draft of it has failed already.
 func (d *drafter) firstLarge(req *fsm.Request, calls []fsm.Call) int {
-	if isIndivisible(req) || req.Internal.Needed > 0 {
+	if isIndivisible(req) || req.Needed > 0 {
 		return -1
 	}
 	for i := range calls {
 		c := &calls[i]
-		isAlone := !c.Internal.Unit.InTransaction() && c.Internal.Pop == nil // a routed pop is one unit with its record
+		isAlone := !c.Unit.InTransaction() && c.Pop == nil // a routed pop is one unit with its record
 		if c.Makes && !c.Read && isAlone && d.isLarge(c) {
 			return i
 		}
@@ -97,7 +97,7 @@ func (d *drafter) isLarge(c *fsm.Call) bool {
 // must be logged normally.
 func (d *drafter) execute(req *fsm.Request) (err error) {
 	// While the cluster follows a Redis or is fenced, the state machine rejects the call.
-	if s := d.state.Settings(); s.Following.Active || s.Internal.Replication.IsFenced() {
+	if s := d.state.Settings(); s.Following.Active || s.Replication.IsFenced() {
 		return errNoDraft
 	}
 	inMemory := false
@@ -213,7 +213,7 @@ func (d *drafter) commit(t *draftTry, made *fsm.Draft) error {
 	commit.Trace = nil
 	commit.OnRead = nil
 	commit.SkipHeld = false
-	commit.Internal.Allowance = 0
+	commit.Allowance = 0
 	propose := func(req *fsm.Request) outcome {
 		p := d.writer.encode(req)
 		p.Awaited = awaited(t.req) // the call may be a large pop

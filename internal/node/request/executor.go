@@ -181,7 +181,7 @@ func NewExecutor(c Config) *Executor {
 // After nodeinfo.ErrNoLeader, nodeinfo.ErrStale, nodeinfo.ErrClosed and nodeinfo.ErrCorrupt nothing was executed. After
 // nodeinfo.ErrUncertain the request must not be used again.
 func (e *Executor) Do(req *fsm.Request) (err error) {
-	req.Internal.Refuses = nil // only the Keeper sets it
+	req.Refuses = nil // only the Keeper sets it
 	if e.needsKeeper(req) {
 		err = e.keeper.Do(req)
 	} else {
@@ -209,7 +209,7 @@ func (e *Executor) DoHere(req *fsm.Request) error {
 		e.admission.reclaimForScripts(req.Calls)
 	}
 	h := e.lane.HintOf(req)
-	req.Internal.Cold = false
+	req.Cold = false
 	if e.lane.WorthTrying(h, req) {
 		view := e.group.View()
 		if done, err := e.tryAsRead(req, h); done {
@@ -266,8 +266,8 @@ func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nod
 // it.
 func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	req.NoWrites = e.readOnly()
-	req.Internal.Needed = 0
-	req.Internal.Cold = false
+	req.Needed = 0
+	req.Cold = false
 	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) ||
 		len(req.Calls) > e.admission.portion(req) ||
 		e.versions.MustAwait(req) || e.needsKeeper(req) || e.ownershipInDoubt() || e.isHalted(req) ||
@@ -481,7 +481,7 @@ func (e embedder) Backlog() (b load.Backlog) {
 // leaves the request unchanged.
 func (e *Executor) DoContext(ctx context.Context, req *fsm.Request) error {
 	req.Users = fsm.Unchecked
-	req.Internal.Origin = embedder{ctx}
+	req.Origin = embedder{ctx}
 	if err := ctx.Err(); err != nil {
 		return err
 	}

@@ -112,10 +112,10 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 // loader implements Loader.
 type loader struct{ m *fsm.Machine }
 
-func (l loader) IsCold(calls []fsm.Call) bool { return l.m.Internal().IsCold(calls) }
+func (l loader) IsCold(calls []fsm.Call) bool { return l.m.IsCold(calls) }
 
 func (l loader) LoadRows(req *fsm.Request, calls []fsm.Call) int {
-	return l.m.Internal().Load(req, calls)
+	return l.m.Load(req, calls)
 }
 
 // fakeDisk counts what is claimed. With a size, it limits the claims, and allows no slack.

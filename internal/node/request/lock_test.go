@@ -65,7 +65,7 @@ func TestWritesToHeldKeysWait(t *testing.T) {
 	release := lockKey(t, n, "k")
 	req := clientRequest(n, "SET a 1", "APPEND k "+strings.Repeat("v", large), "SET b 1")
 	waits := new(phase.Times)
-	req.Internal.Waits = waits
+	req.Waits = waits
 	done := start(n, req)
 	awaitKey(t, n, "a")
 	other := clientRequest(n, "SET other 1", "EXISTS b k")

@@ -93,9 +93,9 @@ func (w *Writer) execute(req *fsm.Request, next attempt) error {
 	req.Outdated = false
 	req.Refusal = resp.Reply{}
 	req.Uncounted = nil
-	req.Internal.Needed = 0
-	req.Internal.Failed = 0
-	req.Internal.Yielded = false
+	req.Needed = 0
+	req.Failed = 0
+	req.Yielded = false
 	return w.drive(req, next(req), next)
 }
 
@@ -106,7 +106,7 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 	for {
 		switch out.kind {
 		case answered:
-			req.Internal.Needed = 0
+			req.Needed = 0
 			if len(req.Replies) == len(req.Calls) {
 				req.Held = skipped
 				return nil
@@ -145,11 +145,11 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 				req.Unexecuted = len(req.Calls) - len(req.Replies)
 				req.LeaveRest()
 			}
-			req.Internal.Failed = len(req.Calls) - len(req.Replies)
+			req.Failed = len(req.Calls) - len(req.Replies)
 			reply := nodeinfo.ErrorReply(out.err)
 			for _, c := range req.Calls[len(req.Replies):] {
 				// Returning the error would wrongly imply that the earlier calls were not executed.
-				req.Replies = append(req.Replies, nodeinfo.UnitReply(c.Internal.Unit, reply, out.err))
+				req.Replies = append(req.Replies, nodeinfo.UnitReply(c.Unit, reply, out.err))
 			}
 			out = outcome{kind: answered}
 		case uncertain:
@@ -207,7 +207,7 @@ func newPart(whole *fsm.Request, end int, refusals []resp.Reply) *part {
 	}
 	if first > 0 {
 		p.Watched = nil // they were compared before the first call, which may have changed them
-		p.Internal.Replied += (&resp.Reply{Elems: whole.Replies}).Memory()
+		p.Replied += (&resp.Reply{Elems: whole.Replies}).Memory()
 	}
 	if whole.Trace != nil {
 		p.Trace = p
@@ -226,7 +226,7 @@ func (p *part) mergeInto(whole *fsm.Request, end int, refusals []resp.Reply) {
 	merged.Calls = whole.Calls
 	merged.Watched = whole.Watched
 	merged.Trace = whole.Trace
-	merged.Internal.Replied = whole.Internal.Replied
+	merged.Replied = whole.Replied
 	merged.Replies = whole.Replies
 	merged.KeyMisses = append(whole.KeyMisses, p.KeyMisses...)
 	merged.Denied = append(whole.Denied, p.Denied...)
@@ -280,8 +280,8 @@ var migratingSlot = &blocker{
 
 // await waits until it is worth making another attempt at a blocked call.
 func (w *Writer) await(b *blocker, req *fsm.Request) error {
-	load.NoteWait(req.Internal.Origin, b.phase)
-	defer req.Internal.Waits.AddSince(b.phase, time.Now())
+	load.NoteWait(req.Origin, b.phase)
+	defer req.Waits.AddSince(b.phase, time.Now())
 	changed := b.changed(w)
 	for changed != nil && !w.Waits.Receive(changed, w.Timeout) {
 		switch {

@@ -15,9 +15,9 @@ func occupyTurns(n *fakeNode, line string) (release func()) {
 	var readings []*lane.Reading
 	for range max(2, runtime.GOMAXPROCS(0)) {
 		req := clientRequest(n, line)
-		req.Internal.Origin = embedder{n.t.Context()}
+		req.Origin = embedder{n.t.Context()}
 		reading := n.lane.BeginRead(req)
-		reading.Begin(load.Metered{Args: req.Calls[0].Args, Origin: req.Internal.Origin}).Lap(load.Lap{Units: 1 << 20})
+		reading.Begin(load.Metered{Args: req.Calls[0].Args, Origin: req.Origin}).Lap(load.Lap{Units: 1 << 20})
 		readings = append(readings, reading)
 	}
 	return func() {
@@ -43,7 +43,7 @@ func TestCostlyReadsRerun(t *testing.T) {
 	} {
 		run := func() (replies string, hits uint64) {
 			req := clientRequest(n, "GET 7", line)
-			req.Internal.Origin = embedder{t.Context()}
+			req.Origin = embedder{t.Context()}
 			before := n.machine.Stats().KeyHits
 			replies, _ = n.must(req)
 			return replies, n.machine.Stats().KeyHits - before

@@ -26,7 +26,7 @@ func (e *Executor) stateOf(o *fsm.Ownership, c *fsm.Call) (uint16, slotState) {
 	if o == nil || o.Suspended {
 		return 0, slotNone
 	}
-	switch slot, keyed := e.table.PlaceOf(o.Internal.Placement, c.DB, c.Args); {
+	switch slot, keyed := e.table.PlaceOf(o.Placement, c.DB, c.Args); {
 	case !keyed:
 		return 0, slotNone
 	case o.Awaited.Has(slot), !c.Read && o.Fenced.Has(slot):
@@ -59,7 +59,7 @@ func (e *Executor) bindToSlot(req *fsm.Request) {
 		req.Slot, req.HasSlot = e.firstSlot(o, req.Calls)
 	default:
 		for i := range req.Calls {
-			if mark := &req.Calls[i].Internal.Unit; mark.BeginsTransaction() {
+			if mark := &req.Calls[i].Unit; mark.BeginsTransaction() {
 				*mark = unit.Begins
 				if slot, keyed := e.firstSlot(o, command.FirstUnit(req.Calls[i:])); keyed {
 					*mark = unit.BeginsIn(slot)
@@ -71,7 +71,7 @@ func (e *Executor) bindToSlot(req *fsm.Request) {
 
 func (e *Executor) firstSlot(o *fsm.Ownership, calls []fsm.Call) (slot uint16, keyed bool) {
 	for i := 0; !keyed && i < len(calls); i++ {
-		slot, keyed = e.table.PlaceOf(o.Internal.Placement, calls[i].DB, calls[i].Args)
+		slot, keyed = e.table.PlaceOf(o.Placement, calls[i].DB, calls[i].Args)
 	}
 	return slot, keyed
 }
@@ -121,7 +121,7 @@ func (e *Executor) classifyBySlot(req *fsm.Request) (calls []fsm.Call, away []re
 				away = make([]resp.Reply, len(calls))
 			}
 			away[i] = command.Moved(slot)
-		case away != nil && req.Internal.Resumable && calls[i].Internal.Unit != unit.Continues:
+		case away != nil && req.Resumable && calls[i].Unit != unit.Continues:
 			return calls[:i], away // it would overtake the redirected call
 		}
 	}

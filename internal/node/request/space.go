@@ -134,12 +134,12 @@ func (a *admission) claimPiece(drafted []fsm.Call, piece *fsm.Call) (release fun
 }
 
 func (a *admission) setAllowance(req *fsm.Request, r reservation) {
-	req.Internal.Allowance = min(a.disk.Allowance(r.disk), max(a.allowanceMax, 2*req.Internal.Needed))
+	req.Allowance = min(a.disk.Allowance(r.disk), max(a.allowanceMax, 2*req.Needed))
 }
 
 // portion returns how many calls of a request should be attempted at a time.
 func (a *admission) portion(req *fsm.Request) int {
-	if req.Internal.Needed > 0 {
+	if req.Needed > 0 {
 		return 1
 	}
 	return a.disk.Portion()

@@ -68,7 +68,7 @@ func (e *Executor) tryAsReadNow(req *fsm.Request, passed bool, ready func(error)
 // be rejected too, but a script that calls no write command is still answered.
 func (e *Executor) mayTry(req *fsm.Request) fsm.Tentative {
 	switch {
-	case req.Internal.Refuses != nil && command.HasTransaction(req):
+	case req.Refuses != nil && command.HasTransaction(req):
 		return fsm.TryNothing
 	case !req.NoWrites && e.admission.admitsNow(req.Calls):
 		return fsm.TryWrites

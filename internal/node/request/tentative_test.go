@@ -220,7 +220,7 @@ func TestColdScriptsAreTriedAsReads(t *testing.T) {
 	if run(busyAfter + 1) {
 		t.Fatal("a busy script is tried")
 	}
-	n.beforePropose = func(req *fsm.Request) { req.Internal.Cold = true }
+	n.beforePropose = func(req *fsm.Request) { req.Cold = true }
 	run(1)
 	n.beforePropose = nil
 	if !run(coldRuns-1) || run(1) {

@@ -45,7 +45,7 @@ func eachUnit(calls []fsm.Call) iter.Seq2[int, int] {
 
 // refusals returns the refusal of each call, or nil if all are admitted. away holds the redirects from checkSlots.
 func (e *Executor) refusals(req *fsm.Request, calls []fsm.Call, away []resp.Reply, l limits) (all []resp.Reply) {
-	refuses := req.Internal.Refuses
+	refuses := req.Refuses
 	if away == nil && refuses == nil && l == noLimits {
 		return nil
 	}
@@ -92,7 +92,7 @@ func refuseUnits(calls []fsm.Call, refusals []resp.Reply) int {
 		if command.IsMessage(calls[i]) && !slices.ContainsFunc(calls[first:end], changesData) {
 			return first
 		}
-		fill(refusals[first:end], calls[first].Internal.Unit.Refusal(refusals[i]))
+		fill(refusals[first:end], calls[first].Unit.Refusal(refusals[i]))
 	}
 	return len(calls)
 }
@@ -112,7 +112,7 @@ func settleTransactions(req *fsm.Request) {
 		return
 	}
 	for first, end := range eachUnit(req.Calls) {
-		mark, replies := req.Calls[first].Internal.Unit, req.Replies[first:end]
+		mark, replies := req.Calls[first].Unit, req.Replies[first:end]
 		wrote := false
 		for i := range replies {
 			wrote = wrote || !req.Calls[first+i].Read && fsm.LackedRoom(&replies[i]) == 0
@@ -146,7 +146,7 @@ func (e *Executor) withoutMarks(calls []fsm.Call) []fsm.Call {
 }
 
 func isWritingTransaction(calls []fsm.Call) bool {
-	return anyWrites(calls) && calls[0].Internal.Unit.InTransaction()
+	return anyWrites(calls) && calls[0].Unit.InTransaction()
 }
 
 // isComplex reports whether a call may be too costly for a merged transaction.

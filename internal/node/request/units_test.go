@@ -13,7 +13,7 @@ import (
 
 func markTransaction(calls []fsm.Call) {
 	for i := range calls {
-		calls[i].Internal.Unit = unit.At(i)
+		calls[i].Unit = unit.At(i)
 	}
 }
 
@@ -41,8 +41,8 @@ func TestRefusedMessageEndsTheRequest(t *testing.T) {
 	req := clientRequest(n, "SET a 1", "FLUSHDB")
 	req.Calls = slices.Insert(req.Calls, 1, command.PublishCall(fsm.Message{Channel: []byte("news")}))
 	n.must(req)
-	if req.Internal.Failed != 2 {
-		t.Errorf("%d calls were left: %q", req.Internal.Failed, texts(req))
+	if req.Failed != 2 {
+		t.Errorf("%d calls were left: %q", req.Failed, texts(req))
 	}
 	if got, _ := n.must(clientRequest(n, "EXISTS outbox")); got != ":1" {
 		t.Errorf("EXISTS: %q", got)

@@ -72,7 +72,7 @@ func (w *Writer) writeCall(call fsm.Call) (resp.Reply, error) {
 
 // propose attempts a whole request in a single log entry.
 func (w *Writer) propose(req *fsm.Request) outcome {
-	if len(req.Watched) > 0 && len(req.Internal.Absent) > 0 && !w.checkAbsence(req) {
+	if len(req.Watched) > 0 && len(req.Absent) > 0 && !w.checkAbsence(req) {
 		return outcome{kind: stale}
 	}
 	p := w.encode(req)
@@ -83,11 +83,11 @@ func (w *Writer) propose(req *fsm.Request) outcome {
 // the check to the log.
 func (w *Writer) checkAbsence(req *fsm.Request) bool {
 	inLog := w.State.Version() >= gate.WatchedAbsence // first, so that no unseen version precedes the gate
-	created, unseen := absentkeys.Check(req.Internal.Absent)
+	created, unseen := absentkeys.Check(req.Absent)
 	if inLog {
-		req.Internal.Absence.Unseen = unseen
+		req.Absence.Unseen = unseen
 	}
-	return !created && req.Internal.Doubts < doubtsMax
+	return !created && req.Doubts < doubtsMax
 }
 
 // encode returns the proposal for a request.
@@ -100,7 +100,7 @@ func (w *Writer) encode(req *fsm.Request) *raftnode.Proposal {
 	together := req.Atomic && version >= gate.Bounds
 	req.Clustered = req.Clustered && version >= gate.ClusterRules // this node executes req, the others the payload
 	if version < gate.Allowances {
-		req.Internal.Allowance = 0
+		req.Allowance = 0
 	}
 	p.Payload, p.Rest = fsm.SplitRequest(p.Payload[:0], req, together)
 	p.Context = req

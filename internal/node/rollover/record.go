@@ -14,7 +14,7 @@ import (
 // Record is the rollover state that a node persists across restarts.
 type Record struct {
 	Secrets    []string // see wire.Secrets.Used
-	TLSSettled bool     // see transport.Internal.SettleTLS
+	TLSSettled bool     // see transport.SettleTLS
 }
 
 // storedRecord is the file format. Secrets are byte slices because they need not be valid UTF-8.

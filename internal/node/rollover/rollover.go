@@ -31,8 +31,8 @@ type Node struct {
 
 // Keeper persists a node's Record and completes its rollovers.
 type Keeper struct {
-	Transport transport.Internal
-	Secrets   wire.Internal
+	Transport *transport.TCP
+	Secrets   *wire.Secrets
 	// StoresSecrets is set if the secrets roll over.
 	StoresSecrets bool
 	File          string

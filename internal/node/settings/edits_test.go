@@ -268,7 +268,7 @@ func TestOtherShardsOnlyChangeTheirLimit(t *testing.T) {
 // An application opens its node some time before it creates the server, at the upgrade and at each restart.
 func TestValuesOfTheServerComeLater(t *testing.T) {
 	c := newCluster(t, "")
-	_, _ = c.apply(command.StartupCall(c.state.Settings().Internal.Startup, startup.Record{}))
+	_, _ = c.apply(command.StartupCall(c.state.Settings().Startup, startup.Record{}))
 	for range 2 {
 		c.offers[1] = NewOffer(nil)
 		c.reconcile(1)

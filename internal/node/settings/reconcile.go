@@ -114,7 +114,7 @@ func (r *Reconciler) attempt(ctx context.Context, s *survey, isLate bool) (done 
 	}
 	switch {
 	case lacksRecord:
-		_, err = r.Log(command.StartupCall(s.cluster.Internal.Startup, startup.FirstRecord(r.Self, s.digests, answers)))
+		_, err = r.Log(command.StartupCall(s.cluster.Startup, startup.FirstRecord(r.Self, s.digests, answers)))
 	case len(silent) > 0 && isLate:
 		r.warnOfDelay(s, edited, silent)
 	case len(silent) == 0 && len(edited) > 0 && !adopted: // an edit would mark the rest of its group as set
@@ -202,7 +202,7 @@ func (r *Reconciler) apply(s *survey, agreed []string) error {
 		}
 		s.record.Settle(entry, s.digests)
 	}
-	reply, err := r.Log(command.StartupCall(s.cluster.Internal.Startup, s.record, changes...))
+	reply, err := r.Log(command.StartupCall(s.cluster.Startup, s.record, changes...))
 	if err != nil || reply.Kind != resp.OK.Kind { // without an error, another node has changed the record first
 		return err
 	}

@@ -22,7 +22,7 @@ func newSurvey(own Values, cluster fsm.Settings, others []uint64) *survey {
 		own:     own,
 		digests: own.Digests(),
 		cluster: cluster,
-		record:  cluster.Internal.Startup.Record(),
+		record:  cluster.Startup.Record(),
 		others:  others,
 	}
 }

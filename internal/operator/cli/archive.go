@@ -60,7 +60,7 @@ func (*verifyArchiveCmd) uses() []string { return storeSettings("archive", "cach
 func (v *verifyArchiveCmd) Run(ctx context.Context, node *settings.Node) error {
 	return v.archive(node, v.identityFlags).Verify(ctx, redoubt.Config{
 		CacheBytes: node.Config.CacheBytes,
-		Internal:   node.Config.Internal,
+		Options:    node.Config.Options,
 	})
 }
 
@@ -75,7 +75,7 @@ type findArchiveCmd struct {
 
 // Run is called by kong.
 func (f *findArchiveCmd) Run(ctx context.Context, node *settings.Node) error {
-	return f.archive(node, f.identityFlags).Find(ctx, redoubt.Config{Internal: node.Config.Internal}, backup.Query{
+	return f.archive(node, f.identityFlags).Find(ctx, redoubt.Config{Options: node.Config.Options}, backup.Query{
 		Key:     f.Key,
 		Command: f.Command,
 		Since:   f.Since,

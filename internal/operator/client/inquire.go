@@ -29,10 +29,10 @@ func (t Target) Inquirer(peers transport.Protection) (Inquirer, error) {
 	}
 	peers.Secrets = t.Secrets
 	if peers.Certs != nil {
-		peers.Certs.Internal().UseForPeers()
+		peers.Certs.UseForPeers()
 	}
 	tcp := transport.NewTCP(nil, peers) // it is never started, so it needs no listener and no Close
-	tcp.Internal().SetNetwork(t.Env.Network)
+	tcp.SetNetwork(t.Env.Network)
 	return Inquirer{agent: inquiry.NewAsker(tcp), login: login, contact: t.Addr}, err
 }
 

@@ -27,7 +27,7 @@ func announce(s *settings.Node, version string, status nodeinfo.Status, cfg redo
 			peers = cmp.Or(peers, m.RaftAddr)
 		}
 	}
-	if cfg.Internal.ListenRefusal != nil {
+	if cfg.ListenRefusal != nil {
 		peers = "closed: other nodes need a cluster secret"
 	}
 	if abs, err := filepath.Abs(data); err == nil {
@@ -37,7 +37,7 @@ func announce(s *settings.Node, version string, status nodeinfo.Status, cfg redo
 		zap.Int("members", len(status.Members)), zap.String("role", status.Role),
 		zap.String("clients", s.Server.Listen),
 		zap.String("clients by TLS", s.Server.TLS.Listen), zap.String("http", s.HTTPListen), zap.String("peers", peers),
-		zap.String("peer TLS", string(cfg.PeerTLS)), zap.Bool("cluster secret", cfg.Secrets.Internal().HasSecret()),
+		zap.String("peer TLS", string(cfg.PeerTLS)), zap.Bool("cluster secret", cfg.Secrets.HasSecret()),
 		zap.String("data", data), zap.String("version", version),
 		zap.Int("pid", os.Getpid()))
 	if s.Redis != nil {

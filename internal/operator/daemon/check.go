@@ -55,7 +55,7 @@ func Check(s *settings.Node) error {
 		certs.Reload() // it warns of a near expiry
 	}
 	switch err := checkACLFile(s); {
-	case err == nil && cfg.PeerCerts != nil && !cfg.PeerCerts.Internal().IsTrusted():
+	case err == nil && cfg.PeerCerts != nil && !cfg.PeerCerts.IsTrusted():
 		fmt.Fprintln(s.Env.Stdout(), "the node starts, but connects only to peers whose CA file trusts its certificate")
 	case err == nil:
 		fmt.Fprintln(s.Env.Stdout(), "the settings are good")

@@ -111,9 +111,9 @@ func (p *process) serve(s *settings.Node, version string) error {
 	serving.Logger = logger
 	serving.LogLevel = level
 	serving.ACLFileMissing = func() { r.served <- missingACLFile(s) }
-	serving.Internal.BeforeRestrict = protect.beforeRestrict
-	serving.Internal.PlaintextRefusal = protect.plaintextRefusal
-	serving.Internal.Stop = func(err error) { r.served <- err }
+	serving.BeforeRestrict = protect.beforeRestrict
+	serving.PlaintextRefusal = protect.plaintextRefusal
+	serving.Stop = func(err error) { r.served <- err }
 	serving.Shutdown = sync.OnceFunc(func() { close(r.shutdown) })
 	if asRedis != nil {
 		if err := whileLoading(ports, serving, func() error { return asRedis.Reload(ctx) }); err != nil {

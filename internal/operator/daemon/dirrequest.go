@@ -20,6 +20,6 @@ func watchDirRequests(ctx context.Context, s *settings.Node, node *redoubt.Node)
 	}
 	return dirrequest.Watch(ctx, s.Config.DataDir, func() bool {
 		status := node.Status()
-		return status.Leader == 0 || status.Corrupt != "" || status.Internal.Halt != ""
+		return status.Leader == 0 || status.Corrupt != "" || status.Halt != ""
 	}, dirrequest.Grace(s.Config.ElectionTimeout))
 }

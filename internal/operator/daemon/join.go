@@ -22,7 +22,7 @@ func startLogin(s *settings.Node, cfg *redoubt.Config) error {
 	if err := joinLogin(s, cfg); err != nil {
 		return err
 	}
-	hasLogin := cfg.JoinPassword != "" || cfg.JoinUser != "" || cfg.Secrets.Internal().HasSecret()
+	hasLogin := cfg.JoinPassword != "" || cfg.JoinUser != "" || cfg.Secrets.HasSecret()
 	if !hasLogin && (heals || cfg.Founder()) {
 		cfg.JoinPassword = s.Server.RequirePass
 	}

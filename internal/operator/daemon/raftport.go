@@ -37,13 +37,13 @@ func guardRaftPort(s *settings.Node, cfg *redoubt.Config, p *protection) {
 		p.plaintextRefusal = refusal
 		return
 	case restrictsClients(s):
-		cfg.Internal.ListenRefusal = refusal
+		cfg.ListenRefusal = refusal
 	default:
-		cfg.Internal.BeforeListen, p.beforeRestrict = eitherOr(refusal)
+		cfg.BeforeListen, p.beforeRestrict = eitherOr(refusal)
 	}
 	// Without a stated address, nothing suggests that peers will come, and a client may yet set a password.
 	isWildcard := host == "" || ip.IsUnspecified()
-	cfg.Internal.ListenLate = isWildcard && cfg.RaftAdvertise == "" && len(cfg.Cluster) == 0
+	cfg.ListenLate = isWildcard && cfg.RaftAdvertise == "" && len(cfg.Cluster) == 0
 }
 
 // eitherOr returns two functions. The one that is called first always succeeds, and the other always fails.

@@ -18,7 +18,7 @@ type protection struct {
 	clients *wire.Certs // nil without TLS for clients
 	reload  []wire.Reloader
 
-	// guardRaftPort sets these for server.Config.Internal.
+	// guardRaftPort sets these for server.Config.
 	beforeRestrict   func() error
 	plaintextRefusal error
 }
@@ -52,7 +52,7 @@ func loadProtection(s *settings.Node, cfg *redoubt.Config, log *zap.Logger) (p p
 		return p, err
 	}
 	if cfg.PeerCerts != nil {
-		cfg.PeerCerts.Internal().UseForPeers()
+		cfg.PeerCerts.UseForPeers()
 		p.reload = append(p.reload, cfg.PeerCerts)
 	}
 	cfg.Secrets, err = s.NodeSecrets(log)

@@ -56,10 +56,10 @@ func Prepare(s *settings.Node, log *zap.Logger) (*Instance, error) {
 	}
 	in := &Instance{Saver: saving.New(files.Config, log), settings: s, dir: dir, log: log}
 	s.Config.DataDir = dir.DataDir()
-	s.Config.Internal.LoadRedis = in.loader().load
-	s.Server.Internal.Saver = in.Saver
-	s.Server.Internal.Users = s.Redis.Users
-	s.Server.Internal.ReloadUsers = s.Redis.ReloadUsers
+	s.Config.LoadRedis = in.loader().load
+	s.Server.Saver = in.Saver
+	s.Server.Users = s.Redis.Users
+	s.Server.ReloadUsers = s.Redis.ReloadUsers
 	return in, nil
 }
 
@@ -71,8 +71,8 @@ func (in *Instance) Start(node *redoubt.Node, srv *server.Server) error {
 	if err := node.Load(); err != nil {
 		return err
 	}
-	lastWrite := node.Engine().Internal().LastWrite(0)
-	if err := srv.Internal().ApplyConfig(); err != nil {
+	lastWrite := node.Engine().LastWrite(0)
+	if err := srv.ApplyConfig(); err != nil {
 		return err
 	}
 	in.store = &store{

@@ -75,7 +75,7 @@ func (l loader) build(ctx context.Context, root, file string) (err error) {
 		MaxClusterVersion: cfg.MaxClusterVersion,
 		RequestTimeout:    time.Hour, // a slow disk must not fail the load
 	}
-	cfg.Internal.Env = env
+	cfg.Env = env
 	node, err := redoubt.Open(cfg)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (l loader) build(ctx context.Context, root, file string) (err error) {
 		return err
 	}
 	var serverCfg server.Config
-	serverCfg.Internal.Env = env
+	serverCfg.Env = env
 	srv := server.New(serverCfg, node.Table(), node.Engine())
 	defer srv.Close()
 	ln := &privateListener{network: env.Network, conns: make(chan net.Conn), closed: make(chan struct{})}

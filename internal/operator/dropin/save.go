@@ -11,10 +11,10 @@ import (
 	"github.com/dustin/go-humanize"
 	"go.uber.org/zap"
 
-	"redoubt"
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/interop/redisdata"
+	"redoubt/internal/node"
 	"redoubt/internal/redis/saving"
 	"redoubt/internal/system/failpoint"
 	"redoubt/internal/system/lastknown"
@@ -28,7 +28,7 @@ const slowSave = 4 * time.Second
 // store is the saving.Store of a node.
 type store struct {
 	env         *osenv.Env
-	engine      redoubt.Engine
+	engine      *node.Node
 	dir         *redisdata.Dir
 	incarnation uint64
 	log         *zap.Logger
@@ -42,7 +42,7 @@ type store struct {
 type counts struct{ index, version uint64 }
 
 func (s *store) counts() (c counts) {
-	c.index, c.version = s.engine.Internal().Published()
+	c.index, c.version = s.engine.Published()
 	return c
 }
 
@@ -58,7 +58,7 @@ func (s *store) Changes() int64 {
 		saved := s.saved.Load()
 		now := s.counts()
 		if !saved.outdated {
-			if s.engine.Internal().LastWrite(saved.index) == saved.index {
+			if s.engine.LastWrite(saved.index) == saved.index {
 				s.saved.CompareAndSwap(saved, &baseline{counts: now})
 				return 0
 			}
@@ -121,7 +121,7 @@ func (s *store) report(size int64, took time.Duration) {
 	}
 }
 
-func (s *store) reserve() uint64 { return s.engine.Internal().BriefStatus().MinFreeDisk }
+func (s *store) reserve() uint64 { return s.engine.BriefStatus().MinFreeDisk }
 
 // checkRoom fails if more bytes would bring the volume close to the reserve. The margin is for the writes that arrive
 // before a failed save has removed its files.
@@ -153,7 +153,7 @@ func (w *pacedWriter) Write(b []byte) (int, error) {
 		return 0, err
 	}
 	if !w.urgent {
-		w.store.engine.Internal().PaceBulk(size)
+		w.store.engine.PaceBulk(size)
 	}
 	n, err := w.to.Write(b)
 	w.written += int64(n)

@@ -120,8 +120,8 @@ func (k *Keeper) Do(req *fsm.Request) error {
 
 // refuse rejects the units of a request that contain a matching call. The other units are still executed.
 func refuse(req *fsm.Request, refusal resp.Reply, matches func(fsm.Call) bool) {
-	earlier := req.Internal.Refuses
-	req.Internal.Refuses = func(c *fsm.Call) resp.Reply {
+	earlier := req.Refuses
+	req.Refuses = func(c *fsm.Call) resp.Reply {
 		switch {
 		case matches(*c):
 			return refusal

@@ -65,7 +65,7 @@ func (k *Keeper) fetchScripts(v *shard.View, req *fsm.Request) {
 	atomic := req.Atomic
 	refuse(req, errScriptAway, func(c fsm.Call) bool {
 		isSought := func(lookup fsm.Call) bool { return bytes.EqualFold(lookup.Args[1], command.SoughtScript(c)) }
-		return (atomic || c.Internal.Unit.InTransaction()) && slices.ContainsFunc(missing, isSought)
+		return (atomic || c.Unit.InTransaction()) && slices.ContainsFunc(missing, isSought)
 	})
 }
 

@@ -24,7 +24,7 @@ import (
 // fakeNode is the only member of a shard. It reports that it leads, but runs no mover.
 type fakeNode struct {
 	Node
-	transport.Internal
+	*transport.TCP
 	link      *Link
 	stop      func()
 	ownership atomic.Pointer[fsm.Ownership]
@@ -50,7 +50,7 @@ func newFakeNode(t testing.TB, group uint64) *fakeNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &fakeNode{Internal: transport.NewTCP(ln, transport.Protection{}).Internal(), changed: make(chan struct{}, 1)}
+	n := &fakeNode{TCP: transport.NewTCP(ln, transport.Protection{}), changed: make(chan struct{}, 1)}
 	n.link = New(Config{Node: n, Network: n, NodeID: 1, Group: group, Addr: ln.Addr().String(), Logger: zap.NewNop()})
 	echo := func(_ context.Context, from shard.ID, request []byte) ([]byte, error) {
 		if string(request) == "refuse" {

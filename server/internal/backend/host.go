@@ -167,7 +167,7 @@ func engineCalls(calls []router.Call) []fsm.Call {
 	all := make([]fsm.Call, len(calls))
 	for i, call := range calls {
 		all[i] = call.Spec.CallOf(call.DB, call.Args)
-		all[i].Internal.Unit = call.Unit
+		all[i].Unit = call.Unit
 	}
 	return all
 }

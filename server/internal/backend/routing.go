@@ -141,7 +141,7 @@ func (r routing) route(seg *execute.Segment, first, end int) {
 	calls := make([]router.Call, 0, end-first)
 	for i := first; i < end; i++ {
 		call := segmentCall(seg, i)
-		call.Unit = seg.Request.Calls[i].Internal.Unit
+		call.Unit = seg.Request.Calls[i].Unit
 		if r.router.host.uncached {
 			_, call.Cached = slices.BinarySearch(seg.Cached, i)
 		}
@@ -209,7 +209,7 @@ func (r routing) firstToSplit(seg *execute.Segment) int {
 	i := len(seg.Request.Replies)
 	for ; i > 0 && isCrossSlot(&seg.Request.Replies[i-1]); i-- {
 		scope, _ := segmentCall(seg, i-1).Scope(r.placement())
-		if scope != router.CrossSlot || seg.Request.Calls[i-1].Internal.Unit.InTransaction() {
+		if scope != router.CrossSlot || seg.Request.Calls[i-1].Unit.InTransaction() {
 			break
 		}
 	}

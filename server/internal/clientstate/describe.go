@@ -19,7 +19,7 @@ func (s *State) Describe(req *fsm.Request) {
 	req.NoTouch = s.Profile.Labels.NoTouch
 	req.Client = s.AuthorID()
 	req.Abandoned = s.Life.abandoned
-	req.Internal.Origin = s
+	req.Origin = s
 	req.Clock = s.env.Nanoseconds
 	req.Clustered = s.Backends.SpeaksCluster()
 }

@@ -23,8 +23,8 @@ type Async struct {
 func (c *Client) Prepare(a *Async, seg *Segment, writes bool) bool {
 	req := seg.Request
 	c.Who.Sign(req)
-	req.Internal.Waits = &c.Waits
-	req.Internal.Resumable = true
+	req.Waits = &c.Waits
+	req.Resumable = true
 	c.describe(seg)
 	c.Account.Offer(req, writes, false)
 	a.logged = writes && !req.MayChangeNothing()

@@ -79,7 +79,7 @@ func (c *Cache) Begin(req *fsm.Request, cached []int) {
 	var keys [][]byte
 	for i := range req.Calls {
 		// CLIENT CACHING applies to the next unit.
-		if i > 0 && !req.Atomic && req.Calls[i].Internal.Unit != unit.Continues {
+		if i > 0 && !req.Atomic && req.Calls[i].Unit != unit.Continues {
 			_, tr.Caching = slices.BinarySearch(cached, i)
 		}
 		if tr.Wants() {

@@ -31,11 +31,6 @@ type Config struct {
 	Budget   *connection.Budget
 	Failures Failures
 	Clock    func() int64 // monotonic, in nanoseconds
-	// Encodes lets the engine return pre-encoded reply elements. It is off for a wrapped engine, whose application may
-	// inspect them.
-	Encodes bool
-	// Measures is set if the engine is known to fill in Request.Ran. Otherwise its whole time may count as busy.
-	Measures bool
 	// Settings holds this node's dynamic settings.
 	Settings dynamic.Values
 	// IsParameter reports whether CONFIG knows a name.
@@ -83,7 +78,7 @@ type Backend interface {
 type Pacer interface {
 	// Pace waits until a request that a Backend has derived may run, and drops the calls that have to wait longer.
 	Pace(req *fsm.Request)
-	// NoteYield is called after a request has ended with Internal.Yielded.
+	// NoteYield is called after a request has ended with Yielded.
 	NoteYield()
 }
 
@@ -141,7 +136,7 @@ func (c *Client) do(req *fsm.Request, to target, recheck Recheck) error {
 	caching := c.Cache.AppliesToNext()
 	for {
 		c.Who.Sign(req)
-		req.Internal.Waits = &c.Waits
+		req.Waits = &c.Waits
 		if to.segment != nil {
 			c.auditSegment(to.segment)
 		}
@@ -168,7 +163,7 @@ func (c *Client) do(req *fsm.Request, to target, recheck Recheck) error {
 		if recheck == nil {
 			return err
 		}
-		if errors.Is(err, nodeinfo.ErrUsersChanged) || req.Internal.Yielded {
+		if errors.Is(err, nodeinfo.ErrUsersChanged) || req.Yielded {
 			req.Caller = ""
 			if err := recheck(); err != nil {
 				return err
@@ -187,14 +182,14 @@ func mustRepeat(err error) bool {
 func (c *Client) attempt(req *fsm.Request, whole bool) error {
 	// A kill also ends the client's calls and fences at other shards, which this request must not overtake. The
 	// request of a handler has no origin, and may have to finish what the handler has begun, as in MIGRATE.
-	if req.Internal.Origin != nil && c.Front.IsKilled() {
+	if req.Origin != nil && c.Front.IsKilled() {
 		return c.settle(req, nodeinfo.ErrAbandoned)
 	}
-	req.Internal.Resumable = !whole
+	req.Resumable = !whole
 	charge, err := c.Account.Charge(req, whole)
 	if err == nil {
 		err = c.Config.Engine.do(req)
-		if err == nil && req.Internal.Yielded {
+		if err == nil && req.Yielded {
 			c.Pacer.NoteYield()
 		}
 		err = c.Account.Settle(charge, req, err)
@@ -258,17 +253,14 @@ func (c *Client) describe(seg *Segment) {
 	for i := 0; len(c.Pops) > 0 && i < len(seg.Request.Calls); i++ {
 		c.Pops.Attach(&seg.Request.Calls[i])
 	}
-	seg.Request.Internal.SearchTimeout = dynamic.SearchTimeout.Get(c.Config.Settings)
-	seg.Request.Internal.Timer = startTimer
-	if !c.Config.Encodes {
-		return
-	}
+	seg.Request.SearchTimeout = dynamic.SearchTimeout.Get(c.Config.Settings)
+	seg.Request.Timer = startTimer
 	for i := range seg.Queue {
 		if !seg.Queue[i].IsForEngine() {
 			return
 		}
 	}
-	seg.Request.Internal.Protocol = c.Front.Protocol()
+	seg.Request.Protocol = c.Front.Protocol()
 }
 
 func startTimer(nanos int64) (expired <-chan struct{}, stop func()) {

@@ -118,7 +118,7 @@ func TestRefusalAbortsTransactionsOfBackends(t *testing.T) {
 	c, store := newClient(t)
 	store.do = func(*fsm.Request) error { return nodeinfo.Refusal{Reply: fsm.ErrMoving} }
 	calls := []fsm.Call{{Args: split("INCR a")}, {Args: split("INCR b")}}
-	calls[1].Internal.Unit = unit.Begins
+	calls[1].Unit = unit.Begins
 	replies := c.DoAll(calls, false)
 	if single := replies[0]; single.Text != fsm.ErrMoving.Text || single.ForExec {
 		t.Errorf("the single call got %+v", single)

@@ -82,7 +82,7 @@ func (c *Client) repliesTo(calls []fsm.Call, cached, whole bool) []resp.Reply {
 	if err := c.DoCalls(req, calls, cached, whole); err != nil {
 		replies := slices.Repeat([]resp.Reply{c.Config.Failures.Reply(err)}, len(calls))
 		for i := range calls {
-			replies[i] = nodeinfo.UnitReply(calls[i].Internal.Unit, replies[i], err)
+			replies[i] = nodeinfo.UnitReply(calls[i].Unit, replies[i], err)
 		}
 		return replies
 	}
@@ -104,9 +104,9 @@ func (c *Client) DoCalls(req *fsm.Request, calls []fsm.Call, cached, whole bool)
 				return ReplyError{Reply: refusal}
 			}
 			if spec.Run == nil {
-				mark := call.Internal.Unit
+				mark := call.Unit
 				call = handledCall(spec, call.Args, true)
-				call.Internal.Unit = mark
+				call.Unit = mark
 			}
 			req.Calls = append(req.Calls, call)
 			if req.Trace == nil && (call.Script || spec.Wrapped != nil) {

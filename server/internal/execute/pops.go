@@ -13,7 +13,7 @@ type PopIDs map[*[]byte]*fsm.PopID
 // Attach gives a call its ID, if it has one. A read is then logged, since every node has to record its reply.
 func (ids PopIDs) Attach(c *fsm.Call) {
 	if id := ids[&c.Args[0]]; id != nil {
-		c.Internal.Pop = id
+		c.Pop = id
 		c.Takes = c.Takes || c.Read // so that it can still be tried as a read
 		c.Read = false
 	}

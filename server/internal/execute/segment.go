@@ -93,7 +93,7 @@ func (c *Client) answerAll(b Backend, seg *Segment, err error) {
 	case err == nil && req.Stale:
 		c.auditUnanswered(req, err)
 	case err == nil:
-		seg.leaveMessages(len(req.Calls) - req.Internal.Failed)
+		seg.leaveMessages(len(req.Calls) - req.Failed)
 		if n, lacking := quota.AnsweredCalls(req); lacking > 0 && c.Pipelines {
 			seg.Truncate(n)
 		}
@@ -111,7 +111,7 @@ func (c *Client) answerAll(b Backend, seg *Segment, err error) {
 		for i := range seg.Calls {
 			reply := failure
 			if seg.Interleave != nil {
-				reply = nodeinfo.UnitReply(req.Calls[i].Internal.Unit, failure, err)
+				reply = nodeinfo.UnitReply(req.Calls[i].Unit, failure, err)
 			}
 			seg.Calls[i].Refused = !uncertain
 			c.Answer(seg, i, &reply)
@@ -202,9 +202,6 @@ func (c *Client) ShowBlocking(e *commands.Entry, args [][]byte) {
 // Record adds the calls of a segment to the statistics, SLOWLOG and MONITOR, and begins the next segment.
 func (c *Client) Record(seg *Segment) {
 	now := time.Duration(c.Config.Clock())
-	if c.busy == 0 && !c.Config.Measures {
-		c.busy = now - seg.Begun
-	}
 	c.Config.Recorder.Record(&recorder.Segment{
 		From:    c.Front,
 		Ran:     seg.Calls,

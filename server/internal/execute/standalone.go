@@ -121,7 +121,7 @@ func (s *Standalone) InfoAs(user string) string {
 // Describe is part of Frontend.
 func (s *Standalone) Describe(req *fsm.Request) {
 	req.Abandoned = s.HasLeft
-	req.Internal.Origin = s
+	req.Origin = s
 	req.Clock = s.Config.Clock
 }
 

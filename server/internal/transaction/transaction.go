@@ -183,7 +183,7 @@ func (t *State) selectedAfter(q *execute.Queued, db int) int {
 func LacksRoom(spec *command.Spec, db int, args [][]byte, memory *fsm.Memory) bool {
 	db, grows := spec.GrownDatabase(db, args)
 	return spec.Flags&command.DenyOOM != 0 && command.IsOutOfMemory(*memory) ||
-		grows && command.IsOutOfMemory(memory.Internal.Database(db))
+		grows && command.IsOutOfMemory(memory.Database(db))
 }
 
 func (t *State) bytesMax() int64 { return t.limits.BulkMax.Load() + connection.RequestSlack }
@@ -244,7 +244,7 @@ func (t *State) Watch(db int, keys [][]byte, read func(req *fsm.Request) resp.Re
 func (t *State) readVersions(db int, keys [][]byte, read func(req *fsm.Request) resp.Reply) resp.Reply {
 	call, absent := command.WatchCall(db, keys), absentkeys.NewWatch(db, keys)
 	req := &fsm.Request{Calls: []fsm.Call{call}, NoTouch: true}
-	req.Internal.Absent = []*absentkeys.Watch{absent}
+	req.Absent = []*absentkeys.Watch{absent}
 	reply := read(req)
 	if reply.IsError() {
 		absent.Close()
@@ -381,6 +381,6 @@ func (t *State) Fill(req *fsm.Request, who *access.Identity, cache *execute.Cach
 	}
 	req.Atomic = true
 	req.Watched = t.Watched
-	req.Internal.Absent = t.Absent
+	req.Absent = t.Absent
 	return hasScripts
 }

@@ -110,7 +110,7 @@ func (p *probe) exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return p.table.Exec(tx, args)
 	}
 	if string(args[0]) == "XNACK" { // no replica can hold its result
-		tx.Internal().Replication().Target = replication.None
+		tx.Replication().Target = replication.None
 	}
 	before := tx.DataBytes()
 	reply := p.table.Exec(tx, args)
@@ -131,7 +131,7 @@ func (p *probe) exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	o.volume = sizeOf(args) + int64(len(reply.Append(nil, 2))) + max(changed, -changed)
 	if tx.CanWrite() {
-		o.work[4] = tx.Internal().Replicas().Spent()
+		o.work[4] = tx.Replicas().Spent()
 		tx.CutOff(resp.NewError("ERR undone"))
 	}
 	return resp.OK

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -90,7 +91,8 @@ func (r *replica) remove() { must(r.t, errors.Join(r.Close(), os.RemoveAll(r.dir
 func (r *replica) entry(req *fsm.Request, answers bool) []fsm.Entry {
 	batch := fsm.Batch{Payload: fsm.AppendRequest(nil, req)}
 	if req.Atomic {
-		batch.Payload = fsm.AppendTransaction(nil, req)
+		head, rest := fsm.SplitRequest(nil, req, true)
+		batch.Payload = append(head, slices.Concat(rest...)...)
 	}
 	if answers {
 		batch.Local = req

@@ -117,7 +117,7 @@ func mustSucceed(t *testing.T, err error) {
 }
 
 func (l *effectsLog) position() replication.Position {
-	return l.asked.machine.Settings().Internal.Replication.Position
+	return l.asked.machine.Settings().Replication.Position
 }
 
 // log applies an entry with one call.

@@ -120,7 +120,7 @@ func (l *replicaLog) apply(seed uint64, requests ...*fsm.Request) {
 func (l *replicaLog) request() *fsm.Request {
 	req := &fsm.Request{Users: fsm.Unchecked, Client: l.gen.Uint64N(3), NoTouch: l.gen.IntN(4) == 0}
 	if l.asked.machine.Version() >= gate.Allowances && l.gen.IntN(3) == 0 {
-		req.Internal.Allowance = l.gen.Int64N(1000)
+		req.Allowance = l.gen.Int64N(1000)
 	}
 	if l.follows && l.gen.IntN(2) == 0 {
 		req.Calls = []fsm.Call{l.followCall()}

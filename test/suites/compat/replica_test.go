@@ -105,7 +105,7 @@ func (s subscribers) Wants() fsm.Wants { return s.wants }
 func (subscribers) Skipped()           {}
 
 func (s subscribers) Applied(e *fsm.Effects) {
-	segment, r := &e.Internal.Replicated, s.node
+	segment, r := &e.Replicated, s.node
 	r.stream = append(r.stream, make([]byte, max(0, int(segment.End.Offset)-len(r.stream)))...)
 	copy(r.stream[int(segment.End.Offset)-len(segment.Bytes):], segment.Bytes)
 }

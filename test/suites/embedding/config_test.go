@@ -221,11 +221,7 @@ func TestConfigIsPassedOn(t *testing.T) {
 	}
 	literal := regexp.MustCompile(`(?s)return node\.Config\{.*?\n\}`).Find(source)
 	for field := range reflect.TypeFor[redoubt.Config]().Fields() {
-		key := field.Name
-		if key == "Internal" {
-			key = "Options"
-		}
-		element := regexp.MustCompile(`\t` + key + `: +([\w.]+\()?c\.` + field.Name + `\)?,`)
+		element := regexp.MustCompile(`\t` + field.Name + `: +([\w.]+\()?c\.` + field.Name + `\)?,`)
 		if field.Name != "Hooks" && !element.Match(literal) {
 			t.Errorf("Config.resolve does not pass on %s", field.Name)
 		}

@@ -205,8 +205,8 @@ func TestEmbeddedNodeHealsOnlyWhenProvenCorrupt(t *testing.T) {
 
 // openAndServe opens an embedded node with a client port, on which other nodes can ask for admission.
 func openAndServe(t *testing.T, cfg redoubt.Config) *redoubt.Node {
-	cfg.Internal.Env = scenario.Env()
-	listener, err := cfg.Internal.Env.Network.Listen("tcp", "127.0.0.1:0")
+	cfg.Env = scenario.Env()
+	listener, err := cfg.Env.Network.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Error(err)
 		return nil
@@ -218,7 +218,7 @@ func openAndServe(t *testing.T, cfg redoubt.Config) *redoubt.Node {
 		return nil
 	}
 	var serverCfg server.Config
-	serverCfg.Internal.Env = cfg.Internal.Env
+	serverCfg.Env = cfg.Env
 	s := server.New(serverCfg, n.Table(), n.Engine())
 	go func() { _ = s.Serve(listener) }() // it ends with Close
 	t.Cleanup(func() { _ = errors.Join(s.Close(), n.Close()) })

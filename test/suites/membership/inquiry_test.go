@@ -25,7 +25,7 @@ func awaitInquiry(t *testing.T, round inquiry.Round, want inquiry.State) (a inqu
 		t.Fatal(err)
 	}
 	tcp := transport.NewTCP(ln, transport.Protection{})
-	tcp.Internal().SetNetwork(network)
+	tcp.SetNetwork(network)
 	defer tcp.Close()
 	desk := inquiry.NewAgent(tcp, nil, inquiry.Answer{State: inquiry.Empty})
 	round.Client = &join.Client{Network: network, Timeout: nodetest.Patience}
@@ -96,7 +96,7 @@ func inquireDuringFounding(t *testing.T, program string, before, after inquiry.S
 func TestNodeAnswersInquiriesWhileItLoads(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		cfg := redoubt.Config{DataDir: t.TempDir(), RaftListen: ports.Cluster.Free(t)}
-		cfg.Internal.Env = scenario.Env()
+		cfg.Env = scenario.Env()
 		node, err := redoubt.Open(cfg)
 		if err != nil {
 			t.Fatal(err)

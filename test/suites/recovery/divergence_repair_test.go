@@ -198,7 +198,7 @@ func TestChooseState(t *testing.T) {
 			RaftListen: ports.Cluster.Free(t),
 			Commands:   []redoubt.Command{dice},
 		}
-		cfg.Internal.Env = scenario.Env()
+		cfg.Env = scenario.Env()
 		s, err := redoubt.OpenSurvivor(cfg)
 		if err != nil {
 			t.Fatal(err)

@@ -177,7 +177,7 @@ func embeddedIn(t *testing.T, roll func(id uint64) string) (dirs map[uint64]stri
 			CacheBytes: 1 << 20,
 			Commands:   []redoubt.Command{dice},
 		}
-		cfg.Internal.Env = scenario.Env()
+		cfg.Env = scenario.Env()
 		n, err := redoubt.Open(cfg)
 		if err != nil {
 			t.Fatal(err)

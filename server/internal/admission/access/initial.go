@@ -319,7 +319,7 @@ func (u *Users) ofCluster() *acl.Users {
 func (u *Users) warnOfDifferences() {
 	own := u.StartupValues()
 	own[startup.Server] = ""
-	edited := u.engine.Settings().Internal.Startup.Record().Unsettled(own.Digests())
+	edited := u.engine.Settings().Startup.Record().Unsettled(own.Digests())
 	isEdited := func(name string) bool { return slices.Contains(edited, startup.User(name)) }
 	u.Refresh() // an edit may just have been applied
 	cluster := u.ofCluster()

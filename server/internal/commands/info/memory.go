@@ -58,8 +58,8 @@ func infoMemory(t *infoText) {
 	t.metrics("maxmemory")
 	t.line("maxmemory_human", human(m.MaxMemory))
 	policy := m.Policy
-	if m.Internal.LimitsDatabases() { // libraries check whether their own keys may be evicted
-		policy = m.Internal.Database(t.client.DB()).Policy
+	if m.LimitsDatabases() { // libraries check whether their own keys may be evicted
+		policy = m.Database(t.client.DB()).Policy
 	}
 	t.line("maxmemory_policy", policy)
 	t.line("allocator_frag_ratio", ratio(process.Spans, heap))
@@ -200,7 +200,7 @@ func (f *Family) memoryDoctor(Client, [][]byte) resp.Reply {
 			"Delete data, raise maxmemory, or choose a policy that evicts.", m.DataBytes, m.Policy)
 	say(m.Over() && m.Evictable, "The data set (%d bytes) exceeds maxmemory, so keys are being evicted.", m.DataBytes)
 	for db := range fsm.Databases {
-		d := m.Internal.Database(db)
+		d := m.Database(db)
 		say(command.IsOutOfMemory(d),
 			"Database %d (%d bytes) exceeds db%d-maxmemory and the policy %s finds nothing to evict, so writes to it "+
 				"are rejected.", db, d.DataBytes, db, d.Policy)

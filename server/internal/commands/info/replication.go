@@ -185,7 +185,7 @@ func infoRedisReplicas(t *infoText) {
 	}
 	t.line("stream_id", r.ID.String())
 	t.line("stream_offset", r.Offset)
-	t.sample.Server.Internal.Replication = r
+	t.sample.Server.Replication = r
 	t.metrics("stream_backlog_bytes", "replica_full_syncs", "replica_partial_syncs")
 	t.line("replica_refusal", r.Refusal)
 	t.metrics("attached_replicas")

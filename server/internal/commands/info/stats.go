@@ -88,8 +88,8 @@ func infoKeyspace(t *infoText) {
 // infoDatabases avoids field names that start with "db": tools parse all such lines as Keyspace entries, and some count
 // their fields.
 func infoDatabases(t *infoText) {
-	for db, use := range t.sample.Status.FSM.Internal.DB {
-		if before := t.sample.Baseline.Internal.DB[db]; use.InUse {
+	for db, use := range t.sample.Status.FSM.Use {
+		if before := t.sample.Baseline.Use[db]; use.InUse {
 			t.line("database_"+strconv.Itoa(db), fmt.Sprintf(
 				"used_memory=%d,maxmemory=%d,maxmemory_policy=%s,hits=%d,misses=%d,evicted_keys=%d",
 				use.Bytes, use.MaxMemory, use.Policy,

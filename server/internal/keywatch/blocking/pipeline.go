@@ -52,7 +52,7 @@ type Planned struct {
 func (p *Pipeline) Split(q *Queues, r Planned, specOf func(call int) *command.Spec) int {
 	repeated := p.yielded
 	*p = Pipeline{pauses: p.pauses}
-	r.Internal.Awaited = nil
+	r.Awaited = nil
 	n := len(r.Calls)
 	if q.keys.Load() == 0 || p.pauses == pausesMax {
 		return n
@@ -86,7 +86,7 @@ func (p *Pipeline) Split(q *Queues, r Planned, specOf func(call int) *command.Sp
 		p.pauses-- // the pauses before and after a repeated unit count as one
 	}
 	if optimistic {
-		r.Internal.Awaited = p.encodeFed(n)
+		r.Awaited = p.encodeFed(n)
 	}
 	return n
 }

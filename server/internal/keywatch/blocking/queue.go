@@ -420,7 +420,7 @@ func (q *Queues) Applied(e *fsm.Effects) {
 	}
 	for db := 0; e.Left != nil && db < len(q.queues); db++ {
 		for _, k := range q.queues[db] {
-			if place, gone := e.Internal.Takes(e.Left, db, []byte(k.key), fsm.Slot([]byte(k.key))); gone {
+			if place, gone := e.Takes(e.Left, db, []byte(k.key), fsm.Slot([]byte(k.key))); gone {
 				q.dismiss(k, command.Moved(place))
 			}
 		}

@@ -324,7 +324,7 @@ func (t *Table) announce(e *fsm.Effects) {
 		t.invalidateAll(e.ReplacedBy)
 	}
 	if e.Left != nil {
-		t.invalidateSlots(e.Left, e.Internal.Departure)
+		t.invalidateSlots(e.Left, e.Departure)
 	}
 	for i := range e.Changed {
 		t.invalidate(e.Changed[i].Key, e.Changed[i].Client)

@@ -316,7 +316,7 @@ func (c *Control) isFeedComplete(args [][]byte) resp.Reply {
 		return c.exec.Config.Failures.Reply(err)
 	}
 	if len(args) > 0 {
-		last := strconv.FormatUint(c.cfg.Node.Settings().Internal.LastMessage, 10)
+		last := strconv.FormatUint(c.cfg.Node.Settings().LastMessage, 10)
 		return resp.NewInt(int64(syntax.OneIf(string(args[0]) == last)))
 	}
 	names := c.client.Subs.All.Of(&c.client.Subs.Subscriber)

@@ -73,7 +73,7 @@ type Feed struct {
 }
 
 // State returns the replication state as this node has applied it.
-func (f *Feed) State() replication.State { return f.Engine.Settings().Internal.Replication }
+func (f *Feed) State() replication.State { return f.Engine.Settings().Replication }
 
 // Append adds a segment from the state machine to the backlog, and wakes the links. It does not block.
 func (f *Feed) Append(s *replication.Segment) {
@@ -220,7 +220,7 @@ func (f *Feed) NoteRefusal(why string) (isNew bool) {
 func (f *Feed) Status() *nodeinfo.Replication {
 	settings := f.Engine.Settings()
 	s := &nodeinfo.Replication{
-		State:        settings.Internal.Replication,
+		State:        settings.Replication,
 		FullSyncs:    f.fullSyncs.Load(),
 		PartialSyncs: f.partialSyncs.Load(),
 	}

@@ -6,18 +6,8 @@ import (
 	"time"
 )
 
-// Internal provides the Log methods reserved for Redoubt's own packages. It may change in any release.
-type Internal struct {
-	log   *Log
-	store *store
-	notes *notes
-}
-
-// Internal returns the methods that are not part of the API.
-func (l *Log) Internal() *Internal { return &Internal{log: l, store: l.store, notes: l.notes} }
-
 // Promise returns what SetPromise has recorded, or 0.
-func (l *Internal) Promise() (time.Duration, error) {
+func (l *Log) Promise() (time.Duration, error) {
 	var length uint64
 	err := l.store.getNumbers(keyPromise, "length of the promise", &length)
 	return time.Duration(length), err
@@ -25,7 +15,7 @@ func (l *Internal) Promise() (time.Duration, error) {
 
 // SetPromise durably records for how long the node withholds its vote after it has answered a leader. It may run
 // concurrently with all methods of the Log but Close.
-func (l *Internal) SetPromise(length time.Duration) error {
+func (l *Log) SetPromise(length time.Duration) error {
 	if err := l.store.set(logKey(keyPromise), binary.BigEndian.AppendUint64(nil, uint64(length))); err != nil {
 		return fmt.Errorf("record for how long this node withholds its vote: %w", err)
 	}
