@@ -362,6 +362,15 @@ func TestConflictEndsTheCall(t *testing.T) {
 	for _, rest := range []func(tx *Txn){
 		func(tx *Txn) { tx.AddCost(attachedCostMax + 1) },
 		func(tx *Txn) { _ = tx.Lookup([]byte("hot")).Value[0] },
+		func(tx *Txn) { // as a script calls a command
+			defer func() {
+				if cause := recover(); cause != nil {
+					tx.NotePanic(cause)
+					panic(cutOff{})
+				}
+			}()
+			_ = tx.Lookup([]byte("hot")).Value[0]
+		},
 	} {
 		withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
 			c.m.env.panicked = func(cause any, _ []byte) { t.Errorf("reported %v", cause) }

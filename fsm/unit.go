@@ -122,9 +122,12 @@ func (u *unitState) checkBytes(bytes int64) {
 	}
 }
 
-// NotePanic reports a panic that the caller has recovered, and makes sure that the unit is undone.
+// NotePanic reports a panic that the caller has recovered, and makes sure that the unit is undone. The panic of a
+// read that will run again means nothing.
 func (tx *Txn) NotePanic(cause any) {
-	if _, ok := cause.(cutOff); ok {
+	_, isCutOff := cause.(cutOff)
+	isVoid := !tx.InLog() && tx.willRerun()
+	if isCutOff || isVoid {
 		return
 	}
 	if reply := tx.env.reportPanic(cause); tx.mode.writes() {
