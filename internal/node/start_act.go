@@ -102,7 +102,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	if !s.given.onlyJoins() { // the next start checks the configured ID against the directory
 		place.FounderID = cmp.Or(place.FounderID, s.given.ID)
 	}
-	if d.Admission == start.Vacant || d.Admission == start.ByHandshake {
+	if d.Admission == start.Vacant {
 		place.Vacant = d.Member.ID
 	}
 	place.Members, err = s.admission(ctx, d, incarnation)
@@ -148,8 +148,6 @@ func (s *starter) admission(ctx context.Context, d start.Decision, incarnation u
 	switch {
 	case d.Admission == start.Committed, d.Admission == start.Vacant:
 		return witness.Membership, nil
-	case d.Admission == start.ByHandshake:
-		return raftnode.InitialMembership(witness.ClusterID, datadir.Founders(s.cfg.Cluster))
 	case d.Admission == start.ByOperator:
 		lost := &raftnode.WipedError{
 			NodeID:      d.Member.ID,

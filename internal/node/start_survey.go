@@ -11,7 +11,6 @@ import (
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/history"
-	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/start"
@@ -113,7 +112,7 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 		if v.isOnlyEvidence(p, dialled[a.Addr]) {
 			p = start.Peer{Addr: p.Addr, FounderID: p.FounderID, Seed: p.Seed, State: start.HasData}
 		}
-		if p.State == start.HasData || p.State == start.Running || p.State == start.EarlierFounder {
+		if p.State == start.HasData || p.State == start.Running {
 			hasData[a.Addr] = true
 		}
 		v.peers[i] = p
@@ -172,7 +171,7 @@ var peerStates = map[inquiry.State]start.State{
 	inquiry.Unreachable:   start.Absent,
 	inquiry.Silent:        start.Unclear,
 	inquiry.Unclear:       start.Unclear,
-	inquiry.Earlier:       start.Earlier,
+	inquiry.Incompatible:  start.HasData,
 	inquiry.Empty:         start.Blank,
 	inquiry.Bad:           start.HasData,
 	inquiry.Loading:       start.HasData,
@@ -196,14 +195,8 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 	p.FounderID = v.initialMemberAt(a)
 	p.SameRestoreTime = a.RestoreTo.Equal(v.moment)
 	p.Refused = a.RefusedMoment != 0 && a.RefusedMoment == v.settings.Over
-	switch {
-	// An older release sends no membership, but derives its cluster ID from the list of initial members.
-	case a.Old && p.State == start.Running && p.FounderID != 0 &&
-		a.ClusterID == datadir.DerivedClusterID(v.cfg.Cluster, ""):
-		p.State = start.EarlierFounder
-	case a.Old && p.State != start.Unclear:
-		p.State = start.Earlier
-	case p.State == start.Running:
+	switch p.State {
+	case start.Running:
 		view, err := v.view(a)
 		if err != nil { // the cluster may have a newer version than this build
 			p.State = start.Unclear

@@ -27,7 +27,8 @@ const (
 	Unreachable State = "unreachable" // the machine or the name server does not respond
 	Silent      State = "silent"      // the connection is accepted, but there is no answer
 	Unclear     State = "unclear"     // the inquiry is rejected, or the answer is not understood
-	Earlier     State = "earlier"     // an older release that does not report whether it has history
+	// Incompatible is a member of some cluster whose build cannot talk to this one. It may hold the only copy.
+	Incompatible State = "incompatible"
 )
 
 // The states that nodes report.
@@ -46,7 +47,6 @@ type Answer struct {
 	At         string `json:"-"` // what Addr has resolved to
 	ClientPort bool   `json:"-"` // Addr is among Round.Clients
 	Self       bool   `json:"-"` // the asker has reached itself
-	Old        bool   `json:"-"` // the node runs an earlier release, which reveals only its identity
 	Err        error  `json:"-"` // why there is no answer
 
 	State   State  `json:"state"`
@@ -131,7 +131,7 @@ func (a Answer) Data() history.Copy {
 	c.Incarnations = a.Roster().Incarnations
 	c.Timeline = a.Timeline
 	switch {
-	case a.State == Bad, a.State == Member && a.Old:
+	case a.State == Bad:
 		c.Defect = "it runs an earlier release, which does not describe its data"
 	case c.Durable == 0:
 		c.Timeline = history.Timeline{Durable: a.Index, LastWrite: history.Write{Index: a.Index}}
@@ -169,10 +169,7 @@ func decode(encoded []byte) Answer {
 
 // StateOf infers a running node's state from its hello.
 func StateOf(h transport.Hello) State {
-	switch {
-	case h.Run == 0: // the first release does not describe its log
-		return Earlier
-	case h.Last == raftlog.InitialPosition.Index && h.Term <= raftlog.InitialPosition.Term:
+	if h.Last == raftlog.InitialPosition.Index && h.Term <= raftlog.InitialPosition.Term {
 		return Bootstrapping
 	}
 	return Member

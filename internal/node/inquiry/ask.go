@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"redoubt/internal/node/join"
+	"redoubt/raftnode"
+	"redoubt/raftnode/transport"
 )
 
 // defaultLimit allows for the 2 s that a starting node may keep a client waiting.
@@ -92,10 +94,8 @@ func withoutAliases(answers []Answer) []Answer {
 }
 
 func (d *Agent) askPeer(ctx context.Context, at string) Answer {
-	encoded, _, err := d.peers.Inquire(ctx, at, probeHello(0))
-	if clusterID, ok := refusingCluster(err); ok {
-		return d.askEarlier(ctx, at, clusterID)
-	}
+	hello := transport.Hello{Version: raftnode.VersionMax, VersionMin: raftnode.VersionMin}
+	encoded, _, err := d.peers.Inquire(ctx, at, hello)
 	if err != nil {
 		return failure(err)
 	}
@@ -106,8 +106,6 @@ func askClientPort(ctx context.Context, client *join.Client, addr, at string) An
 	host, _, _ := net.SplitHostPort(addr) // addr has been resolved
 	encoded, err := client.Inquire(ctx, host, at)
 	switch {
-	case errors.Is(err, join.ErrEarlierRelease):
-		return Answer{State: Earlier, Old: true}
 	case errors.Is(err, join.ErrLoading):
 		return Answer{State: Loading}
 	case err != nil:
@@ -123,8 +121,11 @@ func failure(err error) Answer {
 	isName := errors.As(err, &name)
 	isOp := errors.As(err, &op)
 	isDial := isOp && op.Op == "dial"
+	refused, isRefused := errors.AsType[*transport.RefusedError](err)
 	state := Unclear
 	switch {
+	case isRefused && (refused.Code == transport.RefusedVersion || refused.Code == transport.RefusedCluster):
+		state = Incompatible
 	case isName && name.IsNotFound, isDial && errors.Is(op, syscall.ECONNREFUSED):
 		state = Absent
 	case isName, isDial:

@@ -125,7 +125,6 @@ func TestRepliesOfClientPorts(t *testing.T) {
 	for reply, want := range map[string]State{
 		"-NOAUTH Authentication required.": Unclear, "-ERR unknown command": Unclear,
 		"$2\r\n{}": Unclear, waits: Unclear, "-LOADING the data": Loading,
-		"-ERR invalid address or incarnation": Earlier,
 	} {
 		wantStates(t, ask(join.Client{}, func([]any) string { return reply + "\r\n" }), want)
 	}
@@ -159,6 +158,16 @@ func TestFailuresOfTheNetwork(t *testing.T) {
 	wantStates(t, []Answer{failure(&net.DNSError{IsNotFound: true}), failure(&net.DNSError{IsTimeout: true}),
 		failure(&net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}), failure(io.EOF)}, Absent, Unreachable,
 		Unreachable, Silent)
+}
+
+func TestRefusalsThatShowData(t *testing.T) {
+	for code, want := range map[transport.RefusedCode]State{
+		transport.RefusedVersion: Incompatible,
+		transport.RefusedCluster: Incompatible,
+		transport.RefusedSecret:  Unclear,
+	} {
+		wantStates(t, []Answer{failure(transport.Refuse(code, 0, "refused"))}, want)
+	}
 }
 
 // dialler is a member that looks for node 1.

@@ -9,11 +9,10 @@ import (
 
 // Errors that Inquire returns when a node replies without answering the inquiry.
 var (
-	ErrEarlierRelease = errors.New("it runs an earlier release")
-	ErrLoading        = errors.New("it is loading its data")
-	ErrNoLogin        = errors.New("it requires a valid password")
-	ErrOtherSecret    = errors.New("it has another cluster secret")
-	errNotLetIn       = errors.New("it waits too, and does not let this node in: check Config.JoinPassword, " +
+	ErrLoading     = errors.New("it is loading its data")
+	ErrNoLogin     = errors.New("it requires a valid password")
+	ErrOtherSecret = errors.New("it has another cluster secret")
+	errNotLetIn    = errors.New("it waits too, and does not let this node in: check Config.JoinPassword, " +
 		"Config.Secrets and its protected mode")
 )
 
@@ -27,7 +26,7 @@ func IsInquiry(request [][]byte) bool {
 func (c *Client) Inquire(ctx context.Context, host, addr string) ([]byte, error) {
 	ask := func(s seed) ([]byte, error) { return s.join(c.Secrets, []string{"", "", "0", command.InquiryMark, ""}) }
 	answer, err := c.talkWithAnyRight(ctx, host, addr, ask)
-	for _, known := range []error{ErrEarlierRelease, errNotLetIn, ErrLoading} {
+	for _, known := range []error{errNotLetIn, ErrLoading} {
 		if errors.Is(err, known) {
 			return nil, known
 		}

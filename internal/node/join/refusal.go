@@ -48,8 +48,6 @@ func decodeRefusal(reply peer.Error) refusal {
 		r.cause = ErrOtherSecret
 	case reply.Text == "ERR invalid version":
 		r.cause = errInvalidVersion
-	case reply.Text == "ERR invalid address or incarnation": // an inquiry has neither
-		r.cause = ErrEarlierRelease
 	case strings.Contains(reply.Text, "the cluster is at version "): // a raftnode.VersionError
 		r.cause = errPastVersion
 	case strings.Contains(reply.Text, string(shard.ErrOtherCluster)):

@@ -79,10 +79,7 @@ func Decide(f Facts) Decision {
 
 // withoutWitness decides for a node that has no usable directory and has found no running member.
 func (f Facts) withoutWitness() Decision {
-	earlier := f.find(func(p *Peer) bool { return p.State == EarlierFounder })
 	switch {
-	case earlier != nil:
-		return f.enterEarlier(earlier)
 	case f.Dir.Condition != Empty && len(f.Peers) == 0:
 		return f.refuseAlone(OnlyCopy)
 	case f.Dir.Condition != Empty:
@@ -172,22 +169,10 @@ func (f Facts) enterAsNonMember(witness *Peer) Decision {
 	return Decision{Action: Join, Peer: witness}
 }
 
-// enterEarlier decides for an initial member that has only reached members running an older release.
-func (f Facts) enterEarlier(earlier *Peer) Decision {
-	rival := f.find(func(p *Peer) bool { return p.ClusterID != 0 && p.ClusterID != earlier.ClusterID })
-	switch {
-	case rival != nil:
-		return wait(TwoClusters, rival)
-	case f.Dir.Condition != Empty:
-		return wait(CannotHeal, earlier)
-	}
-	return takePlace(Member{ID: f.Settings.FounderID}, ByHandshake, earlier)
-}
-
 // joinUnseen decides for a join-only node that has not seen a membership. A seed that does not answer inquiries may
 // still accept a join request.
 func (f Facts) joinUnseen() Decision {
-	seed := f.find(func(p *Peer) bool { return p.State == Earlier || p.State == Unclear && !f.Settings.SelfHeal })
+	seed := f.find(func(p *Peer) bool { return p.State == Unclear && !f.Settings.SelfHeal })
 	if seed == nil {
 		return wait(NoCluster, f.find((*Peer).isSilent))
 	}
@@ -314,10 +299,7 @@ func (f Facts) objection() (Reason, *Peer) {
 	if p := f.find(func(p *Peer) bool { return p.State == HasData || p.State == Running }); p != nil {
 		return PeerHasData, p
 	}
-	earlier := f.find(func(p *Peer) bool { return p.State == Earlier })
 	switch {
-	case earlier != nil && f.Archive == ArchiveUsed: // its cluster may be running, so do not suggest a restore
-		return PeerIsEarlier, earlier
 	case f.Settings.Restore && f.Archive == ArchiveClean:
 		return NothingToRestore, nil
 	case f.Settings.Restore && f.Archive != ArchiveRestorable, !f.Settings.Restore && f.forbidsFounding(f.Archive):
@@ -340,8 +322,6 @@ func (f Facts) objectionOf(p *Peer) (Reason, *Peer) {
 	switch {
 	case p.State == Absent && isGiven && s.Strict(), p.State == Unclear && mustKnow:
 		return NoAnswer, p
-	case p.State == Earlier && mustKnow:
-		return PeerIsEarlier, p
 	case p.State == Bootstrapping && (p.Differs || s.Restore), p.State == Blank && p.FounderID != 0 && p.Differs:
 		return PeerDiffers, p
 	case p.State != Blank || p.FounderID == 0:

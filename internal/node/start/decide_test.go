@@ -46,8 +46,6 @@ func childOfOurs(p Peer) Peer {
 func answers(id uint64) []Peer {
 	all := []Peer{
 		{State: Absent}, {State: Unclear}, {State: HasData}, childOfOurs(Peer{State: HasData}),
-		{State: Earlier, ClusterID: fresh}, {State: Earlier, ClusterID: theirs},
-		{State: EarlierFounder, ClusterID: fresh},
 		{State: Blank, Archive: ArchiveUnknown}, {State: Blank, Archive: ArchiveClean},
 		{State: Blank, Archive: ArchiveUsed},
 		{State: Blank, Archive: ArchiveClean, Differs: true},
@@ -208,7 +206,7 @@ func brokenRuleOfBeginning(f Facts, d Decision) string {
 	}
 	for _, p := range f.Peers {
 		switch {
-		case p.State == Running, p.State == EarlierFounder, p.State == HasData,
+		case p.State == Running, p.State == HasData,
 			p.FounderID != 0 && p.Archive == ArchiveUsed && !s.Restore:
 			return "a peer shows an earlier cluster"
 		case slices.Contains(p.Met, s.FounderID):
@@ -219,7 +217,7 @@ func brokenRuleOfBeginning(f Facts, d Decision) string {
 			return "the founders disagree"
 		case s.Strict() && p.State != Blank && p.State != Bootstrapping:
 			return "not all have met"
-		case p.Seed && f.Peers[0].Seed && (p.State == Unclear || p.State == Earlier):
+		case p.Seed && f.Peers[0].Seed && p.State == Unclear:
 			return "a single founder passes over a seed"
 		}
 	}
@@ -231,11 +229,6 @@ func brokenRuleOfPlaces(f Facts, d Decision) string {
 	cluster := d.Peer.ClusterID
 	wasMet := some(func(p Peer) bool { return p.ClusterID == cluster && slices.Contains(p.Met, d.Member.ID) })
 	switch {
-	case d.Admission == ByHandshake &&
-		(f.Dir.Condition != Empty || some(func(p Peer) bool { return p.State == Running })):
-		return "the handshake decides although content is at stake or a membership is known"
-	case d.Admission == ByHandshake:
-		return ""
 	case !slices.Contains(d.Peer.View.Members, d.Member):
 		return "there is no such member"
 	case some(func(p Peer) bool { return p.Copy.Parent.Cluster == cluster }):

@@ -43,8 +43,6 @@ const (
 	Vacant                          // no process has ever been known as that member
 	ByLeader                        // the node has to ask the leader
 	ByOperator                      // an operator has to send RAFT REPLACE
-	// ByHandshake relies on peers of an older release to reject the node if they knew a different incarnation.
-	ByHandshake
 )
 
 // Reason explains why a node waits or refuses to start. {peer} is a placeholder for the address of Decision.Peer.
@@ -58,14 +56,10 @@ const (
 		"members that are down, or run `redoubt recover --plan` if a majority is lost for good"
 	NotEmpty Reason = NoCluster + ", and this data directory shows that there was one: start the members, " +
 		"or run `redoubt recover --plan`"
-	CannotHeal Reason = "{peer} runs an earlier release, which admits no healing: upgrade it, " +
-		"or use an empty data directory"
 	TwoClusters Reason = "nodes of two clusters answer, one of them at {peer}: stop those that do not belong here, " +
 		"or run `redoubt recover --plan`"
 	PeerHasData Reason = "{peer} shows an earlier cluster, but no running member of that cluster answers: start the " +
 		"members, or run `redoubt recover --plan`"
-	PeerIsEarlier Reason = "{peer} runs an earlier release and may have a cluster: upgrade it, or start this node " +
-		"with redoubt.Join and without Config.Cluster"
 	PeerDiffers Reason = "{peer} was started with a different Config.Cluster, Config.Installation or restore time"
 	FounderLost Reason = "{peer} knows an initial member that has since lost its data. The others have to elect a " +
 		"leader; if too few are left and the cluster was never used, move all data directories aside"

@@ -131,14 +131,12 @@ type State int
 
 // The states of a peer.
 const (
-	Absent         State = iota // nothing accepts connections
-	Unclear                     // something accepts connections, but gives no answer that can be understood
-	Earlier                     // a node of an older release that does not report its membership
-	EarlierFounder              // like Earlier, but known to be a fellow initial member with history
-	Blank                       // a node that waits with an empty directory
-	Bootstrapping               // an initial member that has neither voted nor logged an entry
-	HasData                     // evidence of an earlier cluster, without a usable membership
-	Running                     // a member with history
+	Absent        State = iota // nothing accepts connections
+	Unclear                    // something accepts connections, but gives no answer that can be understood
+	Blank                      // a node that waits with an empty directory
+	Bootstrapping              // an initial member that has neither voted nor logged an entry
+	HasData                    // evidence of an earlier cluster, without a usable membership
+	Running                    // a member with history
 )
 
 // View is a committed membership, as applied by a running member.

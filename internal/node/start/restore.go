@@ -58,11 +58,7 @@ func (f Facts) restoreOver() Decision {
 	f.Dir = Directory{Condition: Empty, Pending: f.Dir.Pending}
 	f.Timeline = history.Timeline{}
 	f.Settings.Restore = true
-	d := Decide(f)
-	if witness == nil && (d.Action == Join || d.Action == TakePlace) { // older releases do not report settings
-		return wait(OldClusterRuns, d.Peer)
-	}
-	return d
+	return Decide(f)
 }
 
 // Reasons to wait that protect writes made before the restore time.

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"redoubt/internal/cluster/gate"
-	"redoubt/test/firstrelease"
 	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
@@ -52,7 +50,6 @@ func TestLongFounderEntersClusterWithoutHealing(t *testing.T) {
 	t.Parallel()
 	c := harness.NewFounders(t, "--archive", t.TempDir(), "--max-cluster-version=3")
 	for _, p := range c[:2] {
-		p.Program = firstrelease.LastBefore(gate.Healing).Program(t)
 		p.Start()
 	}
 	c.Leader(t).MustDo("SET", "key", "value")

@@ -11,12 +11,10 @@ import (
 	"redoubt/internal/cluster/healing"
 	"redoubt/internal/node/join"
 	"redoubt/raftnode"
-	"redoubt/test/firstrelease"
 	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
-	"redoubt/test/tier"
 )
 
 // newLedgerCluster starts founders that heal themselves, and writes the key "k".
@@ -196,30 +194,15 @@ func TestClaimIsCheckedByTheNodeThatReceivesIt(t *testing.T) {
 	})
 }
 
+// TestHeldClusterDoesNotHeal adds, replaces and removes nodes with --self-heal, while the first node holds the cluster
+// version back.
 func TestHeldClusterDoesNotHeal(t *testing.T) {
-	scenario.Run(t, func(t *testing.T) {
-		first := harness.NewMember(t, 1)
-		first.Env = harness.CapAt(fmt.Sprint(gate.Healing - 1))
-		testWithoutLedger(t, first)
-	})
+	scenario.Run(t, testWithoutLedger)
 }
 
-func TestLongSelfHealBesideReleases(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
-		if r.Version >= gate.Healing {
-			t.Skip("the test is for releases without healing")
-		}
-		first := harness.NewMember(t, 1)
-		first.Program = r.Program(t)
-		testWithoutLedger(t, first)
-	})
-}
-
-// testWithoutLedger adds, replaces and removes nodes with --self-heal, while the first node holds the cluster version
-// back.
-func testWithoutLedger(t *testing.T, first *harness.Node) {
+func testWithoutLedger(t *testing.T) {
+	first := harness.NewMember(t, 1)
+	first.Env = harness.CapAt(fmt.Sprint(gate.Healing - 1))
 	first.Start()
 	c := harness.Nodes{first}
 	for id := 2; id <= 3; id++ {

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"redoubt"
-	"redoubt/internal/cluster/gate"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/raftnode/transport"
@@ -36,33 +35,22 @@ func awaitInquiry(t *testing.T, round inquiry.Round, want inquiry.State) (a inqu
 	return a
 }
 
-func TestInquiriesLeaveFoundersOfAllReleasesAlone(t *testing.T) {
+func TestInquiriesLeaveFoundersOfLastReleaseAlone(t *testing.T) {
 	t.Parallel()
-	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
-		before, after := inquiry.Bootstrapping, inquiry.Member
-		if r == firstrelease.First {
-			before, after = inquiry.Earlier, inquiry.Earlier
-		}
-		p, a := inquireDuringFounding(t, r.Program(t), before, after)
-		lacksInquiries := r.Version < gate.Healing
-		onClientPort := inquiry.Member
-		if lacksInquiries {
-			onClientPort = inquiry.Earlier
-		}
-		awaitInquiry(t, inquiry.Round{Clients: []string{p.Addr}}, onClientPort)
-		if members := p.MustDo("RAFT", "NODES").([]any); a.Old != lacksInquiries || len(members) != 2 {
-			t.Errorf("answer %+v, members %v", a, members)
-		}
-	})
+	p, _ := inquireDuringFounding(t, firstrelease.Last.Program(t))
+	awaitInquiry(t, inquiry.Round{Clients: []string{p.Addr}}, inquiry.Member)
+	if members := p.MustDo("RAFT", "NODES").([]any); len(members) != 2 {
+		t.Errorf("the members are %v", members)
+	}
 }
 
 func TestMemberAnswersInquiriesOnBothPorts(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
-		p, byPeerPort := inquireDuringFounding(t, "", inquiry.Bootstrapping, inquiry.Member)
+		p, byPeerPort := inquireDuringFounding(t, "")
 		for _, a := range []inquiry.Answer{
 			byPeerPort, awaitInquiry(t, inquiry.Round{Clients: []string{p.Addr}}, inquiry.Member),
 		} {
-			if a.Old || a.Index < 2 || a.Membership == nil || len(a.Met) != 1 || len(a.Founders) != 2 {
+			if a.Index < 2 || a.Membership == nil || len(a.Met) != 1 || len(a.Founders) != 2 {
 				t.Errorf("%+v", a)
 			}
 		}
@@ -70,7 +58,7 @@ func TestMemberAnswersInquiriesOnBothPorts(t *testing.T) {
 }
 
 // inquireDuringFounding asks the first of two founders before and after the second has come.
-func inquireDuringFounding(t *testing.T, program string, before, after inquiry.State) (*harness.Node, inquiry.Answer) {
+func inquireDuringFounding(t *testing.T, program string) (*harness.Node, inquiry.Answer) {
 	raft := []string{ports.Cluster.Free(t), ports.Cluster.Free(t)}
 	c := harness.Nodes{harness.NewNode(t, 1), harness.NewNode(t, 2)}
 	for i, p := range c {
@@ -78,15 +66,15 @@ func inquireDuringFounding(t *testing.T, program string, before, after inquiry.S
 		p.Found(raft[i], raft...)
 	}
 	c[0].Launch()
-	first := awaitInquiry(t, inquiry.Round{Raft: raft[:1]}, before)
+	first := awaitInquiry(t, inquiry.Round{Raft: raft[:1]}, inquiry.Bootstrapping)
 	if program == "" {
 		c[0].AwaitAnswer()
-		awaitInquiry(t, inquiry.Round{Clients: []string{c[0].Addr}}, before)
+		awaitInquiry(t, inquiry.Round{Clients: []string{c[0].Addr}}, inquiry.Bootstrapping)
 	}
 	c[1].Start()
 	c.Leader(t)
 	c[0].MustDo("SET", "k", "v")
-	a := awaitInquiry(t, inquiry.Round{Raft: raft[:1]}, after)
+	a := awaitInquiry(t, inquiry.Round{Raft: raft[:1]}, inquiry.Member)
 	if id := c[0].RaftField("cluster"); fmt.Sprintf("%016x", a.ClusterID) != id || first.ClusterID != a.ClusterID {
 		t.Errorf("cluster %s answers %+v, and then %+v", id, first, a)
 	}
