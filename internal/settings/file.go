@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"redoubt"
 	"redoubt/internal/interop/redisconf"
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/redis/conffile"
@@ -24,7 +23,7 @@ type file struct {
 	fallback   string   // see redisconf.FallbackPassword
 }
 
-// FileError lists the invalid lines of a file. It never contains values, which may be secret.
+// FileError lists the invalid lines of a file. It never contains values that may be secret.
 type FileError struct {
 	File  string
 	Lines []string
@@ -77,7 +76,6 @@ func parseFile(name string, text []byte, in Input) (file, error) {
 		flags: fileFlags(in.ToolFlags),
 		first: make(map[string]int),
 	}
-	r.hasData = findsData(r.flags["data-dir"].Setting, in, lines)
 	wrong := &FileError{File: name}
 	theirs, ours := false, false
 	for i := range lines {
@@ -106,19 +104,6 @@ func absolute(name string) string {
 		return abs
 	}
 	return name
-}
-
-// findsData reports whether the configured data directory already holds the data of a node.
-func findsData(dataDir Setting, in Input, lines []conffile.Line) bool {
-	if given, _ := in.lookup(dataDir); given != nil {
-		return redoubt.HasData(given[0])
-	}
-	for _, l := range lines {
-		if l.Name == dataDir.Name {
-			return redoubt.HasData(l.Plain) || redoubt.HasData(l.Value())
-		}
-	}
-	return redoubt.HasData(dataDir.Default)
 }
 
 // fileFlag is a flag that may appear in the file. Its Value points to a scratch field, so setting it only validates.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"unicode"
 
-	"redoubt"
 	"redoubt/internal/redis/conffile"
 	"redoubt/internal/redis/words"
 	"redoubt/internal/system/osenv"
@@ -16,10 +15,9 @@ import (
 // fileReader reads the lines of a settings file.
 type fileReader struct {
 	file
-	env     *osenv.Env
-	flags   map[string]*fileFlag
-	first   map[string]int // the line number of each setting, by conffile.Key
-	hasData bool           // the node was started before
+	env   *osenv.Env
+	flags map[string]*fileFlag
+	first map[string]int // the line number of each setting, by conffile.Key
 }
 
 // take reads a line.
@@ -94,12 +92,7 @@ func (r *fileReader) once(l *conffile.Line) error {
 // takeFlag parses a line that sets a flag.
 func (r *fileReader) takeFlag(flag *fileFlag, l *conffile.Line) error {
 	if flag.Name == "user" && strings.Contains(l.Plain, " ") {
-		const noUser = "this does not make users: ACL SETUSER does, for the whole cluster"
-		if !r.hasData {
-			return fmt.Errorf("user: %s", noUser)
-		}
-		r.note(l, noUser)
-		return nil
+		return errors.New("user: this does not make users: ACL SETUSER does, for the whole cluster")
 	}
 	value, fault := l.Value(), l.Fault
 	if flag.Value.Kind == List || flag.Name == "cluster" {
@@ -108,8 +101,10 @@ func (r *fileReader) takeFlag(flag *fileFlag, l *conffile.Line) error {
 	if fault == "" && len(l.Words) > 1 && strings.Contains(value, " ") {
 		fault = "a value with spaces needs quotes, and a comment a line of its own"
 	}
-	if (value != l.Plain || fault != "") && r.isLiteral(flag, l, value, fault) {
-		value, fault = l.Plain, ""
+	// Ignoring a data directory whose name includes the quotes would start an empty node.
+	if flag.Value.Kind == Path && (value != l.Plain || fault != "") && exists(l.Plain) {
+		fault = "a file has all that follows as its name, with any quotes and spaces: to use it, write " +
+			l.Name + " " + words.Quote(l.Plain)
 	}
 	if fault == "" {
 		value, fault = check(flag, value)
@@ -136,29 +131,6 @@ func (r *fileReader) takeFlag(flag *fileFlag, l *conffile.Line) error {
 		r.note(l, forCommands)
 	}
 	return nil
-}
-
-// isLiteral reports whether a value must be taken literally, including its quotes and comments. The first release read
-// all lines that way, and an upgraded node must still find its data and files.
-func (r *fileReader) isLiteral(flag *fileFlag, l *conffile.Line, value, fault string) bool {
-	isThere := exists(l.Plain) && (fault != "" || !exists(value))
-	if flag.Name == "data-dir" {
-		isThere = redoubt.HasData(l.Plain)
-	}
-	switch {
-	case flag.Value.Kind == Scalar || flag.Value.Kind == Switch:
-		return false
-	case flag.Value.Kind == Path && isThere:
-		r.note(l,
-			"quotes and all that follows them count as a part of the name, since the file is there; to keep it, write "+
-				flag.Name+" "+words.Quote(l.Plain))
-		return true
-	case flag.Value.Kind == Path && flag.Name != "aclfile" || fault == "" || !r.hasData && !flag.ofTool:
-		// ACL SAVE creates the aclfile
-		return false
-	}
-	r.note(l, "the value is all that follows the name, as when the node was started first; put it in quotes")
-	return true
 }
 
 func (r *fileReader) note(l *conffile.Line, text string) {

@@ -111,45 +111,25 @@ data-dir `+t.TempDir()+"\n")
 	}
 }
 
-// TestOldReadingOfLines: the first release took all that follows a name as it stands. Files written for it find their
-// data.
-func TestOldReadingOfLines(t *testing.T) {
+// TestLiteralNamesAreRefused: a line that names a file only if it is taken literally must not lead to another file, or
+// to none. The error says how to write it.
+func TestLiteralNamesAreRefused(t *testing.T) {
 	t.Chdir(t.TempDir())
-	const quoted, spaced = `"data"`, "my data # here"
-	for _, dir := range []string{quoted, spaced} {
-		if err := os.Mkdir(dir, 0o700); err != nil {
+	for _, name := range []string{`"data"`, `'data'`, "my data # here"} {
+		if err := os.Mkdir(name, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if n, _, err := read(t, "data-dir "+dir); err == nil && n.Config.DataDir == dir {
-			t.Errorf("%s is used without data", dir)
+		if _, _, err := read(t, "aclfile "+name); err == nil {
+			t.Errorf("aclfile %s is accepted", name)
 		}
-		if err := os.WriteFile(filepath.Join(dir, "NODE"), nil, 0o600); err != nil {
-			t.Fatal(err)
+		_, _, err := read(t, "data-dir "+name)
+		if err == nil {
+			t.Fatalf("data-dir %s is accepted", name)
 		}
-		n, file, err := read(t, "data-dir "+dir+"\nrequirepass a b")
-		if err != nil || n.Config.DataDir != dir || n.Server.RequirePass != "a b" || len(file.notes) != 2 {
-			t.Errorf("%s: %v, found %q, notes %q", dir, err, n.Config.DataDir, file.notes)
-			continue
+		_, better, _ := strings.Cut(err.Error(), "write ")
+		if n, _, err := read(t, better); err != nil || n.Config.DataDir != name {
+			t.Errorf("%s: %v, found %q", better, err, n.Config.DataDir)
 		}
-		_, better, _ := strings.Cut(file.notes[0], "write ")
-		if n, file, err = read(t, better); err != nil || n.Config.DataDir != dir || len(file.notes) != 0 {
-			t.Errorf("%s: %v, found %q, notes %q", better, err, n.Config.DataDir, file.notes)
-		}
-	}
-}
-
-// TestOldNamesOfFiles: the first release took names with spaces, also of files that the node is to make.
-func TestOldNamesOfFiles(t *testing.T) {
-	t.Chdir(t.TempDir())
-	for _, file := range []string{"NODE", "my certificate", "no\u00a0break"} {
-		if err := os.WriteFile(file, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	n, _, err := read(t, "data-dir .\ntls-cert-file my certificate\ntls-key-file no\u00a0break\naclfile users of mine")
-	if n.Server.TLS.Files.Cert != "my certificate" || n.Server.TLS.Files.Key != "no\u00a0break" ||
-		n.Server.ACLFile != "users of mine" {
-		t.Errorf("%v, found %q, %q, %q", err, n.Server.TLS.Files.Cert, n.Server.TLS.Files.Key, n.Server.ACLFile)
 	}
 }
 
