@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Makes the fixtures of a release, by that release itself: make.sh 870e2c1. Its sources come from the history of git; the
+# Makes the fixtures of a release, by that release itself: make.sh 0f19b08. Its sources come from the history of git; the
 # tests below testdata/RELEASE/make are added to them and write the files. A second argument selects some of these tests.
-# If the release has an inherit.sh, that script first adds the recorders of earlier releases.
+# If the release has an inherit.sh, that script first adds the recorders of earlier releases. They go back to
+# 3a486da: the fixtures of the two releases before it cannot be made again.
 #
 # Times, seeds and ids are new each time, so the files differ from those before.
 set -euo pipefail
