@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"redoubt/internal/cluster/gate"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
@@ -110,13 +109,14 @@ func (a *admission) admitID(h transport.Hello) error {
 	return nil
 }
 
-// admitVersion rejects a peer that shares no cluster version with this binary, or does not support the current cluster
+// admitVersion rejects a peer whose build is too old or too new for this one, or does not support the current cluster
 // version.
 func (a *admission) admitVersion(h transport.Hello) error {
 	switch version := a.peers.version(); {
 	case h.Version < VersionMin || h.VersionMin > VersionMax:
 		return transport.Refuse(transport.RefusedVersion, h.From,
-			"node %d knows versions %d to %d, node %d versions %d to %d",
+			"node %d knows versions %d to %d, node %d versions %d to %d: "+
+				"these builds cannot run side by side, so stop all nodes to upgrade them",
 			h.From, h.VersionMin, h.Version, a.peers.self, VersionMin, VersionMax)
 	case h.Version < version:
 		return transport.Refuse(transport.RefusedVersion, h.From,
@@ -205,14 +205,10 @@ func (c *incarnations) classify(h transport.Hello) (s peerStatus, latest listing
 		}
 	}
 	latest = c.laterListing(h.From, applied)
-	switch own := ms.incarnationOf(c.peers.self); {
+	switch {
 	case h.Incarnation == latest.incarnation && h.Incarnation == applied.incarnation:
 		return peerMember, latest, nil
 	case h.Incarnation == latest.incarnation:
-		return peerSuccessor, latest, nil
-	case h.Version < gate.Healing && own != 0 && own != c.peers.process.incarnation:
-		// Older releases report no listing, and a membership that predates this node's admission is not enough to
-		// reject the peer.
 		return peerSuccessor, latest, nil
 	}
 	return peerRejected, latest, nil
@@ -353,7 +349,7 @@ func (r *runs) wire(*Group) {
 	}
 }
 
-// processID identifies one process in a node's lifetime. The first release only sets incarnation.
+// processID identifies one process in a node's lifetime.
 type processID struct{ incarnation, run, starts uint64 }
 
 func processOf(h transport.Hello) processID { return processID{h.Incarnation, h.Run, h.Starts} }
@@ -419,7 +415,7 @@ func (a *admission) admitRun(h transport.Hello) error {
 		m.Run = 0
 		m.Starts = 0
 	}
-	if h.Run == 0 || h.Run == m.Run { // the first release sends no run
+	if h.Run == m.Run {
 		return nil
 	}
 	if m.outdates(h.Run, h.Starts) {

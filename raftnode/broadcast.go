@@ -227,7 +227,7 @@ func (b *broadcaster) sendFarewell() {
 
 // Two followers may both reach the leader but not each other. A node that stops hearing from a member therefore asks
 // the leader for a detour, and the leader relays that member's broadcasts for as long as the request is renewed.
-// Both routes can be active at once; message numbers identify the duplicates. The first release ignores these frames.
+// Both routes can be active at once; message numbers identify the duplicates.
 
 // detourElections is the number of election timeouts without a frame from a member after which a node asks for a
 // detour. A detour lasts for the same time.

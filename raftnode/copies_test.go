@@ -55,7 +55,6 @@ func TestAdmitRun(t *testing.T) {
 		"another program at the address": {hello: hello(71, 4, 3), at: map[string]transport.Hello{
 			"b:1": {From: 3, Incarnation: 13, Run: 9},
 		}},
-		"the first release":                {hello: hello(0, 0, 0)},
 		"after a later leader cut its log": {hello: deposed},
 		"a second process": {hello: hello(71, 4, 3),
 			at: map[string]transport.Hello{"b:1": hello(70, 3, 3)}, refuse: true},

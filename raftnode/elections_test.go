@@ -166,32 +166,6 @@ func TestLongerPromiseIsNotBackdated(t *testing.T) {
 	}
 }
 
-func TestNoLeaseReadsBesideVoterWithoutPromise(t *testing.T) {
-	s := newStory(t, "cluster 1 2 3", "campaign 1", "propose 1 x")
-	expect := func(when string, leased bool) {
-		t.Helper()
-		if news := s.do("wait 2s", "read 1"); !strings.Contains(news, "read on 1: [x]") {
-			t.Errorf("%s, a read is not answered: %s", when, news)
-		}
-		leader := s.process("1")
-		if byLease, _ := leader.TryReadBarrier(func(error) {}); byLease != leased || leader.lease() <= 0 {
-			t.Errorf("%s, reads use the lease: %v, and leader-only work has %v left", when, byLease, leader.lease())
-		}
-	}
-	s.restart(func(p *process) { p.released = true }, "3")
-	expect("beside an older voter", false)
-	s.do("change 1 demote 3")
-	expect("beside an older learner", true)
-	s.do("change 1 promote 3")
-	expect("after its promotion", false)
-	s.do("crash 3")
-	expect("while it is down", true)
-	s.do("start 3")
-	expect("after its return", false)
-	s.restart(func(p *process) { p.released = false }, "3")
-	expect("after its upgrade", true)
-}
-
 func TestFollowerChoosesItsReadMode(t *testing.T) {
 	s := newStory(t, "cluster 1 2 3", "campaign 1")
 	s.restart(func(p *process) { p.byRound = true }, "3")

@@ -113,7 +113,6 @@ func TestReleasedFrames(t *testing.T) {
 		"synced":        encodeNumbers(frameSynced, 302, 8),
 		"gossip":        append([]byte{frameGossip}, "hello"...),
 		"tail-voters":   encodeNumbers(frameTail, 1, 1, 302, 8, 7, 299, 8, 1, 2, 3),
-		"tail":          encodeNumbers(frameTail, 1, 1, 302, 8, 7),
 	} {
 		released := firstrelease.Frame(t, name)
 		if !bytes.Equal(frame, released) {

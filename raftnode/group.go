@@ -262,8 +262,8 @@ func (g *Group) Gossip(message []byte) {
 // hintBacklogMax is the number of bytes that may wait for the leader before hints are dropped.
 const hintBacklogMax = 64 << 10
 
-// HintLeader sends a dispensable message to the leader, without waiting. Releases up to 0.9.0 ignore it. It shares no
-// stream with heartbeats or broadcasts, and gives way to forwarded writes on a congested link.
+// HintLeader sends a dispensable message to the leader, without waiting. It shares no stream with heartbeats or
+// broadcasts, and gives way to forwarded writes on a congested link.
 func (g *Group) HintLeader(message []byte) {
 	leader := g.View().Leader
 	if leader != 0 && leader != g.cfg.NodeID && g.peers.stats()[leader].QueuedBytes < hintBacklogMax {

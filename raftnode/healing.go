@@ -78,7 +78,6 @@ func (g *Group) Claim(
 	}
 	c := Change{Op: OpAdd, Member: node, Description: description, Claim: &claim}
 	if claim.Cause != "" {
-		// The leader of an older release would ignore the claim, and replace the member without checks.
 		if refused := g.peers.members().supportsHealing(); refused != nil {
 			return Member{}, refused
 		}

@@ -145,21 +145,15 @@ func TestSuccessorNeedsProof(t *testing.T) {
 	}
 }
 
-func TestOlderReleaseIsNotJudgedByThePast(t *testing.T) {
-	older := transport.Hello{
-		Version:     gate.Healing - 1,
-		VersionMin:  VersionMin,
-		ClusterID:   7,
-		From:        3,
-		To:          1,
-		Incarnation: 23,
-	}
-	for listed, admits := range map[uint64]bool{0: false, 10: true, 11: false} {
-		s := newAnnouncedGroup(t, func(ms *membership) {
-			ms.Version, ms.Members[0].Incarnation = older.Version, listed
-		})
-		if err := s.Admit(older); (err == nil) != admits {
-			t.Errorf("listed as %d: %v", listed, err)
+// A cluster at any version admits the last release, and no older one.
+func TestPeersNeedTheLastRelease(t *testing.T) {
+	for version, admits := range map[uint32]bool{gate.First: false, gate.Released - 1: false, gate.Released: true} {
+		s := newAnnouncedGroup(t, func(ms *membership) { ms.Version = gate.First })
+		h := listedHello(3, 13, 1)
+		h.VersionMin = gate.First
+		h.Version = version
+		if err := s.Admit(h); (err == nil) != admits {
+			t.Errorf("a build of version %d: %v", version, err)
 		}
 	}
 }
@@ -261,11 +255,11 @@ func TestRefusalsOfAMember(t *testing.T) {
 		by            refusals
 		atOnce, later bool
 	}{
-		"all peers are behind":        {by: refusals{2: {By: 12, Index: 19}, 3: {By: 13, Index: 5}}},
-		"a twin cluster":              {by: refusals{3: {By: 99, Index: 50}}},
-		"a peer is ahead":             {by: refusals{2: {By: 12, Index: 21}}, atOnce: true, later: true},
-		"a new peer remembers it":     {by: refusals{2: {By: 22, Index: 21, Former: true}}, atOnce: true, later: true},
-		"all peers are older release": {by: refusals{2: {}, 3: {}}, later: true},
+		"all peers are behind":           {by: refusals{2: {By: 12, Index: 19}, 3: {By: 13, Index: 5}}},
+		"a twin cluster":                 {by: refusals{3: {By: 99, Index: 50}}},
+		"a peer is ahead":                {by: refusals{2: {By: 12, Index: 21}}, atOnce: true, later: true},
+		"a new peer remembers it":        {by: refusals{2: {By: 22, Index: 21, Former: true}}, atOnce: true, later: true},
+		"all peers refuse without proof": {by: refusals{2: {}, 3: {}}, later: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newAnnouncedGroup(t, func(ms *membership) { ms.index = 20 })

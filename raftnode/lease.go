@@ -59,11 +59,8 @@ const (
 //     announced, and a shorter one only after the old promise has expired.
 //   - Lost data directory. The node forgets its promise, but only regains its vote through membership changes, which
 //     end the lease.
-//   - Older voters. Releases up to 0.9.0 announce no promise, so reads fall back to ReadIndex rounds while such a voter
-//     responds. Leader-only work (Group.LeaderLease) has no fallback and assumes, as those releases do, that the voter
-//     uses the leader's timeouts.
 //
-// Only the loop extends or ends the lease. The expiry times are atomic, so readIndex and remaining may be called from
+// Only the loop extends or ends the lease. The expiry time is atomic, so readIndex and remaining may be called from
 // any goroutine, and a lease read never involves the loop.
 type lease struct {
 	shared
@@ -71,8 +68,6 @@ type lease struct {
 	changed  func() // called when the lease ends early
 
 	until atomic.Int64 // when the lease ends, on the monotonic clock, in ns; 0 means no lease
-	// assumedUntil is like until, but also counts on voters that announce no promise. Only leader-only work uses it.
-	assumedUntil atomic.Int64
 
 	revokedTerm uint64        // the term in which this node began to transfer leadership, and so takes no lease
 	notBefore   time.Duration // rounds that began earlier grant no lease, because the members have changed since
@@ -102,7 +97,7 @@ func (l *lease) readIndex() (uint64, bool) {
 
 // remaining returns how much longer the lease lasts. The result is not positive if there is no lease.
 func (l *lease) remaining() time.Duration {
-	if until := max(l.until.Load(), l.assumedUntil.Load()); until != 0 {
+	if until := l.until.Load(); until != 0 {
 		return time.Duration(until) - l.time.now()
 	}
 	return 0
@@ -110,21 +105,17 @@ func (l *lease) remaining() time.Duration {
 
 // extend is called when a majority has answered a round of heartbeats that began at start, and withholds its votes for
 // at least promise. It never shortens the lease, because earlier promises still hold.
-func (l *lease) extend(term uint64, start, promise time.Duration, assumed bool) {
-	end := &l.until
-	if assumed {
-		end = &l.assumedUntil
-	}
+func (l *lease) extend(term uint64, start, promise time.Duration) {
 	if promise > 0 && !l.isRevoked(term) && start >= l.notBefore {
 		until := int64(start) + int64(float64(promise)*(1-leaseDrift))
-		end.Store(max(end.Load(), until))
+		l.until.Store(max(l.until.Load(), until))
 	}
 }
 
 // end ends the lease early. Leader-only work is notified immediately, because a new leader may start the same work
 // before this node's View changes.
 func (l *lease) end() {
-	if max(l.until.Swap(0), l.assumedUntil.Swap(0)) != 0 {
+	if l.until.Swap(0) != 0 {
 		l.changed()
 	}
 }
@@ -214,11 +205,8 @@ func (p *ownPromise) shorten() (err error) {
 // peerPromises records the promise length behind each peer's heartbeat responses. The transport's goroutines call
 // noteAnswer; the loop calls the other methods.
 type peerPromises struct {
-	state  *raftState
-	time   *timing
-	logger *zap.Logger
-
-	warnedTerm uint64 // the last term in which a missing promise was logged
+	state *raftState
+	time  *timing
 
 	mu    sync.Mutex
 	peers map[uint64]peerPromise
@@ -226,10 +214,9 @@ type peerPromises struct {
 
 func (p *peerPromises) wire(g *Group) {
 	*p = peerPromises{
-		state:  &g.loop.state,
-		time:   &g.time,
-		logger: g.cfg.Logger,
-		peers:  map[uint64]peerPromise{},
+		state: &g.loop.state,
+		time:  &g.time,
+		peers: map[uint64]peerPromise{},
 	}
 }
 
@@ -255,10 +242,9 @@ func (p *peerPromises) noteAnswer(from transport.Hello) {
 	p.peers[from.From] = peer
 }
 
-// shortest returns the shortest promise behind the round that began at start, or 0 if it is unknown. assumed is set if
-// a voter announced no promise. The voters are taken from raft, whose configuration counted the responses; the applied
-// membership may be ahead of it.
-func (p *peerPromises) shortest(start time.Duration) (shortest time.Duration, assumed bool) {
+// shortest returns the shortest promise behind the round that began at start, or 0 if it is unknown. The voters are
+// taken from raft, whose configuration counted the responses; the applied membership may be ahead of it.
+func (p *peerPromises) shortest(start time.Duration) (shortest time.Duration) {
 	shortest = p.time.promise()
 	p.state.rn.WithProgress(func(id uint64, role raft.ProgressType, _ tracker.Progress) {
 		peer, known := p.get(id)
@@ -266,14 +252,11 @@ func (p *peerPromises) shortest(start time.Duration) (shortest time.Duration, as
 		case !known || role == raft.ProgressTypeLearner || peer.answered < start-p.time.election():
 		case peer.since > start: // the round may have counted the answer of an earlier process
 			shortest = 0
-		case peer.length <= 0:
-			assumed = true
-			p.warnOfMissing(id)
 		default:
 			shortest = min(shortest, peer.length)
 		}
 	})
-	return shortest, assumed
+	return shortest
 }
 
 func (p *peerPromises) get(id uint64) (peerPromise, bool) {
@@ -281,11 +264,4 @@ func (p *peerPromises) get(id uint64) (peerPromise, bool) {
 	defer p.mu.Unlock()
 	peer, known := p.peers[id]
 	return peer, known
-}
-
-func (p *peerPromises) warnOfMissing(id uint64) {
-	if p.warnedTerm != p.state.term {
-		p.warnedTerm = p.state.term
-		p.logger.Warn("reads take a round trip while a voter runs an older release", zap.Uint64("voter", id))
-	}
 }

@@ -155,7 +155,7 @@ func (c *logClock) moveDay(by time.Duration) {
 }
 
 // tick exchanges times with the other nodes once per heartbeat interval. A follower does so at any cluster version,
-// because the leader may have applied a newer one and wait for its clock. Older builds drop these frames.
+// because the leader may have applied a newer one and wait for its clock.
 func (c *logClock) tick() {
 	if !c.time.heartbeatDue(&c.ticks) {
 		return

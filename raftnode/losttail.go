@@ -10,7 +10,6 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"redoubt/internal/cluster/gate"
 	"redoubt/raftnode/transport"
 )
 
@@ -216,16 +215,14 @@ func (g *Group) AwaitedVotes() string {
 	return why
 }
 
-// sendReport sends this node's report to a member, and asks for the member's report if ask is set. Older builds drop a
-// frame with more than the first five numbers, so these are also sent alone while such builds may be members.
+// sendReport sends this node's report to a member, and asks for the member's report if ask is set.
 func (t *lostTail) sendReport(to uint64, ask bool) {
 	r, _ := t.ownReport()
-	basic := []uint64{uint64(boolBit(ask)), uint64(boolBit(r.incomplete)), r.end.Index, r.end.Term, r.ledTerm}
-	t.peers.send(to,
-		encodeNumbers(frameTail, slices.Concat(basic, []uint64{r.commit.Index, r.commit.Term}, r.voters)...))
-	if t.peers.version() < gate.ReportedVoters {
-		t.peers.send(to, encodeNumbers(frameTail, basic...))
+	numbers := []uint64{
+		uint64(boolBit(ask)), uint64(boolBit(r.incomplete)), r.end.Index, r.end.Term, r.ledTerm,
+		r.commit.Index, r.commit.Term,
 	}
+	t.peers.send(to, encodeNumbers(frameTail, append(numbers, r.voters...)...))
 }
 
 // decodeReport decodes the body of a frameTail.
@@ -237,10 +234,8 @@ func decodeReport(from uint64, body []byte) (r logReport, ask, ok bool) {
 		incomplete: in.uvarint() != 0,
 		end:        Position{Index: in.uvarint(), Term: in.uvarint()},
 		ledTerm:    in.uvarint(),
-	}
-	if len(in.b) > 0 {
-		r.commit = Position{Index: in.uvarint(), Term: in.uvarint()}
-		r.voters = []uint64{in.uvarint()}
+		commit:     Position{Index: in.uvarint(), Term: in.uvarint()},
+		voters:     []uint64{in.uvarint()},
 	}
 	for len(in.b) > 0 && !in.bad {
 		r.voters = append(r.voters, in.uvarint())
@@ -261,9 +256,6 @@ func (t *lostTail) handleReport(r logReport, ask bool) {
 	now := t.time.now()
 	heard := heardReport{logReport: r, at: now, since: now}
 	if before := t.reports[r.id]; t.isFresh(before) {
-		if r.voters == nil && before.voters != nil {
-			return // a short-form duplicate of the report just received
-		}
 		heard.since = before.since
 	}
 	t.reports[r.id] = heard
@@ -311,8 +303,7 @@ type logReport struct {
 	end        Position
 	incomplete bool   // a power failure may have cut off the end of the log
 	ledTerm    uint64 // a term that the member led and for which it holds every entry, or 0
-	// commit is a committed entry, and voters are the voters as of that entry, in ascending order. Older builds
-	// report neither.
+	// commit is a committed entry, and voters are the voters as of that entry, in ascending order.
 	commit Position
 	voters []uint64
 	// unelected is set by the receiver of the report. It means that this member has had enough time to be elected since

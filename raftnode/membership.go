@@ -170,18 +170,6 @@ func FindMember(meta []byte, incarnation uint64) (clusterID, id uint64, err erro
 	return 0, 0, fmt.Errorf("no member has the incarnation %016x", incarnation)
 }
 
-// GetsVote returns the ID of the member with the given incarnation, and whether it is a voter or awaiting promotion.
-// meta is the result of Group.Membership.
-func GetsVote(meta []byte, incarnation uint64) (id uint64, votes bool) {
-	ms, _ := decodeMembership(meta) // FindMember reports the error
-	for _, m := range ms.Members {
-		if m.Incarnation == incarnation {
-			return m.ID, !m.Learner || m.Promote
-		}
-	}
-	return 0, false
-}
-
 // PeersOf returns the Raft addresses of all members except self, from a state's group metadata.
 func PeersOf(meta []byte, self uint64) (map[uint64]string, error) {
 	ms, err := decodeMembership(meta)

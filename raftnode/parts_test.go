@@ -153,17 +153,17 @@ func TestLeaseLifetime(t *testing.T) {
 			t.Errorf("%s: reads are allowed: %v, and %v remain", when, ok, l.remaining())
 		}
 	}
-	l.extend(3, e.now, e.time.promise(), false)
+	l.extend(3, e.now, e.time.promise())
 	expect("after a round", true)
 	e.now += e.time.election() - leaseSlackTicks*e.time.tick
 	expect("when followers may vote again", false)
 	l.membersChanged()
-	l.extend(3, e.now-1, e.time.promise(), false)
+	l.extend(3, e.now-1, e.time.promise())
 	expect("after a round from before a change of members", false)
 	l.revoke(3)
-	l.extend(3, e.now, e.time.promise(), false)
+	l.extend(3, e.now, e.time.promise())
 	expect("after a transfer has begun", false)
-	l.extend(4, e.now, e.time.promise(), false)
+	l.extend(4, e.now, e.time.promise())
 	expect("in the next term", true)
 	l.forReads = false
 	if _, ok := l.readIndex(); ok || l.remaining() <= 0 {

@@ -77,7 +77,7 @@ func (g *Group) expireWaits() {
 
 // LeaderLease returns the current term and the time left before another node could become the leader. left is not
 // positive if this node is not the leader or holds no lease. If Config.Lease is off, the lease is only renewed by
-// reads. Voters running release 0.9.0 or earlier must use the leader's timeouts.
+// reads.
 func (g *Group) LeaderLease() (term uint64, left time.Duration) {
 	view, left := g.View(), g.lease.remaining()
 	if view.Leader != g.cfg.NodeID {
@@ -246,8 +246,7 @@ func (r *reads) finishRound(rs raft.ReadState) {
 	}
 	r.round = nil
 	if r.state.isLeader() && r.state.term == round.term {
-		promise, assumed := r.promises.shortest(round.start)
-		r.lease.extend(round.term, round.start, promise, assumed)
+		r.lease.extend(round.term, round.start, r.promises.shortest(round.start))
 	}
 	r.finish(round.waiters, rs.Index, nil)
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -172,7 +171,7 @@ func (s *shutdownGuard) describe(m Member) otherVoter {
 		v.condition = voterDown
 	case m.Learner:
 		v.condition = voterFuture
-	case reply.Call.Ticket == 0 && !s.roll.isExempt(m.ID):
+	case reply.Call.Ticket == 0:
 		v.condition = voterSilent
 	case s.roll.stopsFirst(m.ID, reply):
 		v.condition = voterStopping
@@ -217,20 +216,18 @@ type rollCallReply struct {
 
 // rollCall discovers which members are running, can reach each other, and want to stop. A node that wants to stop polls
 // all members every heartbeat interval, which prompts them to poll each other. Otherwise nothing is sent. The loop
-// drives it; noteHello may be called from any goroutine.
+// drives it.
 //
 // Two nodes must not stop while each relies on the other, so they are ordered by tickets, as in Ricart-Agrawala mutual
 // exclusion. A node only relies on members that have seen its ticket and hold either a later one or none. The node with
 // the last ticket thus relies only on members that keep running.
 type rollCall struct {
 	shared
-	links     *linkStates
 	isFit     func() bool
 	isLeaving func() bool
 
-	takesPart  sync.Map // by id: whether the member's build answers roll calls
-	ticket     uint64   // of this node
-	lastTicket uint64   // the highest that this node has seen
+	ticket     uint64 // of this node
+	lastTicket uint64 // the highest that this node has seen
 	callUntil  time.Duration
 	ticks      int
 	answers    map[uint64]rollCallReply
@@ -239,19 +236,10 @@ type rollCall struct {
 func (r *rollCall) wire(g *Group) {
 	*r = rollCall{
 		shared:    g.shared(),
-		links:     &g.links.states,
 		isFit:     g.loop.elections.mayTakeOver,
 		isLeaving: func() bool { return g.shutdownGuard.isCleared() || g.priorities.hasWithdrawn() },
 		answers:   map[uint64]rollCallReply{},
 	}
-}
-
-func (r *rollCall) noteHello(h transport.Hello) { r.takesPart.Store(h.From, h.RollCall) }
-
-// isExempt reports whether a member is connected but runs a build that ignores roll calls.
-func (r *rollCall) isExempt(id uint64) bool {
-	takesPart, known := r.takesPart.Load(id)
-	return known && !takesPart.(bool) && r.links.get(id).connected
 }
 
 func (r *rollCall) drawTicket() {
@@ -284,7 +272,7 @@ func (r *rollCall) handleCall(from uint64, c rollCallRequest) {
 	}
 	reply := rollCallReply{Call: c, Ticket: r.ticket, Leaving: r.isLeaving(), Fit: r.isFit()}
 	for _, m := range r.peers.members().Members {
-		if _, answered := r.answerOf(m.ID); !answered && m.ID != r.peers.self && !r.isExempt(m.ID) {
+		if _, answered := r.answerOf(m.ID); !answered && m.ID != r.peers.self {
 			reply.Unreached = append(reply.Unreached, m.ID)
 		}
 	}

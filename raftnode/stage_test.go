@@ -59,7 +59,6 @@ type process struct {
 	accepts  bool // its operator accepts that the end of its log may be missing
 	priority uint32
 	timeout  time.Duration // its election timeout, if not the usual one
-	released bool          // its hello is that of release 0.9.0
 	byRound  bool          // its reads do not rely on leases
 	syncTime time.Duration // how long its disk takes to store a term or a vote
 	syncEnds time.Duration // when the write in progress ends, or 0
@@ -269,21 +268,13 @@ func (p *process) dial() {
 	}
 }
 
-func (p *process) hello(to uint64) transport.Hello {
-	h := p.Hello(to)
-	if p.released {
-		h.Traits = transport.Hello{}.Traits
-	}
-	return h
-}
-
 // connected performs a handshake unless there is a stream already.
 func (p *process) connected(to *process) bool {
 	if p.streams[to.name] == [2]int{p.boots, to.boots} {
 		return true
 	}
 	for _, pair := range [][2]*process{{p, to}, {to, p}} {
-		err := pair[1].Admit(pair[0].hello(pair[1].id))
+		err := pair[1].Admit(pair[0].Hello(pair[1].id))
 		if refused := (*transport.RefusedError)(nil); errors.As(err, &refused) {
 			pair[0].Refused(pair[1].id, refused)
 		}
@@ -306,7 +297,7 @@ func (s *stage) deliver() bool {
 		s.frames = slices.Delete(s.frames, i, i+1)
 		if o == nil && f.from.Group != nil && f.to.Group != nil && f.boots == [2]int{f.from.boots, f.to.boots} &&
 			(f.sent || f.from.connected(f.to)) {
-			if !f.to.Receive(f.from.hello(f.to.id), f.data) {
+			if !f.to.Receive(f.from.Hello(f.to.id), f.data) {
 				delete(f.from.streams, f.to.name)
 			}
 		}

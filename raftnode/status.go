@@ -170,7 +170,7 @@ func (g *Group) Status() Status {
 type leaderStatus struct {
 	Commit   uint64              `json:"commit"`
 	Progress map[uint64]Progress `json:"progress"`
-	// Proof is the index of a fresh entry, if it was requested: see syncProbe. Releases up to 0.9.0 send none.
+	// Proof is the index of a fresh entry, if it was requested: see syncProbe.
 	Proof uint64 `json:"proof,omitempty"`
 }
 

@@ -84,7 +84,7 @@ func (o *ownTimeline) snapshotData(index uint64) []byte {
 // noteSnapshot records the last write contained in a received snapshot.
 func (o *ownTimeline) noteSnapshot(s *pb.Snapshot) {
 	w := history.Write{Index: s.GetMetadata().GetIndex()}
-	_ = json.Unmarshal(s.GetData(), &w) // releases up to 0.9.0 send no data
+	_ = json.Unmarshal(s.GetData(), &w) // without data, the index is an upper bound
 	o.noteWrite(w)
 }
 

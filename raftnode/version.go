@@ -7,20 +7,21 @@ import (
 	"redoubt/internal/cluster/gate"
 )
 
-// The cluster version governs everything that nodes exchange or store: frames, log entries and state. A binary supports
-// VersionMin to VersionMax, and announces the latter unless Config.VersionLimit is lower. Once all members have
-// announced a newer version, the leader logs an entry that raises the cluster version. New features are only used from
-// that entry on, which makes rolling upgrades possible. The version never decreases, and a binary that does not support
-// it will not run.
+// The cluster version governs everything that nodes exchange or store: frames, log entries and state. A binary runs at
+// any version up to VersionMax, and announces that unless Config.VersionLimit is lower. Once all members have announced
+// a newer version, the leader logs an entry that raises the cluster version. New features are only used from that entry
+// on, which makes rolling upgrades possible. The version never decreases, and a binary that does not support it will
+// not run.
 //
 // The handshake always carries VersionMax, since it only determines whether two processes can communicate. Anything
 // that outlives a process must depend on the cluster version instead, because the node may restart with an older
 // binary.
 
-// VersionMin and VersionMax are the oldest and the newest cluster version that this build supports. Version 1 is
-// that of the first release.
 const (
-	VersionMin = gate.First
+	// VersionMin is the cluster version that the build of a peer must support. It does not apply to stored data, which
+	// opens at any version.
+	VersionMin = gate.Released
+	// VersionMax is the newest cluster version that this build supports.
 	VersionMax = gate.Next + upgradeTest
 )
 
@@ -35,7 +36,7 @@ func (e *VersionError) Error() string {
 }
 
 func checkVersion(version uint32) error {
-	if version < VersionMin || version > VersionMax {
+	if version > VersionMax {
 		return &VersionError{version, VersionMax}
 	}
 	return nil

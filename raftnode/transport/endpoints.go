@@ -48,7 +48,7 @@ func (t *TCP) dialBack(h Hello) {
 		return
 	}
 	t.dialer.Hint(p.addr, h.Listen)
-	if h.Run != 0 { // relays and the first release do not identify their process
+	if h.Run != 0 { // relays do not identify their process
 		for _, l := range p.links {
 			l.closeUnless(h.Run)
 		}

@@ -49,7 +49,7 @@ type Handler interface {
 // Hello describes a node in the handshake of every stream. It is sent as JSON, with these field names.
 type Hello struct {
 	Version     uint32 // the newest cluster version that From supports
-	VersionMin  uint32 // the oldest
+	VersionMin  uint32 // the version that From requires of the builds of its peers
 	ClusterID   uint64
 	From, To    uint64
 	Incarnation uint64 // of From
@@ -68,16 +68,16 @@ type Hello struct {
 	SentinelAddr    string `json:",omitempty"`
 	SentinelTLSAddr string `json:",omitempty"`
 	// Run is the sending process's random ID, and Starts is its data directory's start count. Last is its last log
-	// index, and Term its term at that time. The first release sends none of them.
+	// index, and Term its term at that time.
 	Run    uint64 `json:",omitempty"`
 	Starts uint64 `json:",omitempty"`
 	Last   uint64 `json:",omitempty"`
 	Term   uint64 `json:",omitempty"`
 	// Listed is the sender's applied index, if its membership at that index lists Incarnation. Knows is the receiver's
-	// incarnation according to that membership. Neither is sent before cluster version 4.
+	// incarnation according to that membership.
 	Listed uint64 `json:",omitempty"`
 	Knows  uint64 `json:",omitempty"`
-	// RollCall indicates that the sender answers the roll calls of nodes that want to stop.
+	// RollCall is always set. Without it, release 0.11.0 would stop without asking the sender.
 	RollCall bool `json:",omitempty"`
 
 	Traits `json:"Internal,omitzero"`
@@ -100,7 +100,7 @@ type RefusedError struct {
 	Code   RefusedCode
 	Node   uint64 // the node that is rejected
 	Detail string
-	// The evidence for RefusedIncarnation and RefusedRemoved. Releases before cluster version 4 do not send it.
+	// The evidence for RefusedIncarnation and RefusedRemoved.
 	By     uint64 `json:",omitempty"` // the incarnation of the node that refuses
 	Index  uint64 `json:",omitempty"` // a committed index at which the member has another incarnation
 	Former bool   `json:",omitempty"` // the log lists the refused incarnation as a former member

@@ -74,18 +74,13 @@ func (t *TCP) answerInquiry(s *stream, r *reception) error {
 	return errors.Join(s.setTimeout(helloTimeout), s.send(answer))
 }
 
-// Inquire returns the answer of the node at an address. It works before Start. A node without a reception treats the
-// inquiry as Ask with the hello self: it rejects it, or Inquire returns its hello and no answer. self.From must be 0,
-// which the first release rejects before it records anything.
-func (t *TCP) Inquire(ctx context.Context, addr string, self Hello) ([]byte, Hello, error) {
-	s, hello, err := t.connect(ctx, target{addr: addr}, opening{Hello: self, Ask: true, Inquiry: true})
+// Inquire returns the answer of the node at an address. It works before Start. self has only the versions, so a node
+// without a reception refuses it.
+func (t *TCP) Inquire(ctx context.Context, addr string, self Hello) ([]byte, error) {
+	s, _, err := t.connect(ctx, target{addr: addr}, opening{Hello: self, Ask: true, Inquiry: true})
 	if err != nil {
-		return nil, hello, err
+		return nil, err
 	}
 	defer s.close()
-	if hello.ClusterID != 0 {
-		return nil, hello, nil
-	}
-	answer, err := s.read(answerMax)
-	return answer, hello, err
+	return s.read(answerMax)
 }

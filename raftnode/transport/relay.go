@@ -12,7 +12,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"redoubt/internal/cluster/gate"
 	"redoubt/internal/system/await"
 )
 
@@ -117,8 +116,6 @@ func (t *TCP) askPeer(ctx context.Context, to uint64, about []byte, secret bool)
 	switch {
 	case theirs.From != to || theirs.ClusterID != hello.ClusterID:
 		err = fmt.Errorf("another node answers at the address of node %d", to)
-	case theirs.Version < gate.Relay:
-		err = fmt.Errorf("the build of node %d does not serve the clients of others", to)
 	case secret && s.tls == nil:
 		err = fmt.Errorf("there is no TLS with node %d, and the client uses it", to)
 	default:

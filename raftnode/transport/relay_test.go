@@ -51,7 +51,6 @@ func TestRelayedClient(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			near, far := startNode(t, 1, protect()), startNode(t, 2, protect())
-			far.version.Store(2)
 			clients := make(chan net.Conn, 1)
 			far.SetRelayed(func(from uint64, about []byte, client net.Conn) error {
 				if from != 1 || string(about) != "a client" {
@@ -91,7 +90,6 @@ func TestRelayedClient(t *testing.T) {
 // TestRelayBreaks: when one end of a relayed connection is gone, so is the other one.
 func TestRelayBreaks(t *testing.T) {
 	near, far := startNode(t, 1, transport.Protection{}), startNode(t, 2, transport.Protection{})
-	far.version.Store(2)
 	clients := make(chan net.Conn, 1)
 	far.SetRelayed(func(_ uint64, _ []byte, client net.Conn) error {
 		clients <- client
@@ -135,7 +133,6 @@ func TestRelayBreaks(t *testing.T) {
 // command.
 func TestCloseWithAStuckClient(t *testing.T) {
 	near, far := startNode(t, 1, transport.Protection{}), startNode(t, 2, transport.Protection{})
-	far.version.Store(2)
 	far.SetRelayed(func(_ uint64, _ []byte, client net.Conn) error {
 		t.Cleanup(func() { client.Close() })
 		return nil
@@ -208,8 +205,7 @@ func TestRelayRefused(t *testing.T) {
 		secret  bool
 	}{
 		{to: 3, want: "not a peer"},
-		{to: 2, want: "the build of node 2"},
-		{to: 2, prepare: func() { far.version.Store(2) }, want: "serves no clients"},
+		{to: 2, want: "serves no clients"},
 		{to: 2, prepare: func() {
 			far.SetRelayed(func(uint64, []byte, net.Conn) error { return errors.New("no time") })
 		}, want: "no time"},

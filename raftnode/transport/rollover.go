@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"sync"
 
 	"redoubt/internal/cluster/protection"
@@ -24,12 +23,12 @@ func (t *TCP) Review(ctx context.Context, clusterID, nodeID uint64, addr string)
 		return protection.Review{}, fmt.Errorf("node %d of cluster %016x answers at its address",
 			hello.From, hello.ClusterID)
 	}
-	review := protection.Review{SameSecret: true, KeepsTLS: true}
+	var review protection.Review
 	record, err := s.read(recordMax)
 	if err == nil {
 		err = json.Unmarshal(record, &review)
 	}
-	if err != nil && !errors.Is(err, io.EOF) { // earlier releases send only the greeting
+	if err != nil {
 		return protection.Review{}, err
 	}
 	review.SameSecret = review.SameSecret && t.protect.Secrets.IsFirst(s.keys)

@@ -22,7 +22,6 @@ const timeout = 20 * time.Second
 // endpoint is a Handler that records what it receives.
 type endpoint struct {
 	id, cluster uint64
-	version     atomic.Uint32 // newest cluster version; 0 is 1
 
 	mu      sync.Mutex
 	frames  [][]byte
@@ -35,7 +34,7 @@ type endpoint struct {
 
 func (e *endpoint) Hello(to uint64) transport.Hello {
 	return transport.Hello{
-		Version:     max(1, e.version.Load()),
+		Version:     1,
 		ClusterID:   e.cluster,
 		From:        e.id,
 		To:          to,

@@ -7,7 +7,7 @@ import (
 	"redoubt/test/nodetest"
 )
 
-// Release is a release whose data, nodes and programs have to work with this build.
+// Release is a release whose data has to work with this build. Only nodes of the last one can run beside it.
 type Release struct {
 	Name    string // the beginning of its commit, and its folder in testdata
 	Version uint32 // the newest cluster version that it knows
@@ -80,6 +80,3 @@ func Directory(t testing.TB) (dir string, found State) { return First.Directory(
 
 // Backup returns the backup of the first release.
 func Backup(t testing.TB) (backup []byte, found State) { return First.Backup(t) }
-
-// Program returns the program of the first release.
-func Program(t *testing.T) string { return First.Program(t) }

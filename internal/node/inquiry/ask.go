@@ -95,7 +95,7 @@ func withoutAliases(answers []Answer) []Answer {
 
 func (d *Agent) askPeer(ctx context.Context, at string) Answer {
 	hello := transport.Hello{Version: raftnode.VersionMax, VersionMin: raftnode.VersionMin}
-	encoded, _, err := d.peers.Inquire(ctx, at, hello)
+	encoded, err := d.peers.Inquire(ctx, at, hello)
 	if err != nil {
 		return failure(err)
 	}

@@ -13,8 +13,7 @@ import (
 	"redoubt/raftnode"
 )
 
-// claimMark follows the version in a RAFT JOIN with a claim, and precedes the Terms as JSON. Earlier releases answer
-// such a call with errInvalidVersion, and change nothing.
+// claimMark follows the version in a RAFT JOIN with a claim, and precedes the Terms as JSON.
 const claimMark = "+claim"
 
 // Terms is what a claim adds to the arguments of RAFT JOIN.
@@ -84,9 +83,6 @@ func (c *Client) claimAt(ctx context.Context, to target, incarnation uint64, cla
 	request[3] += claimMark + string(terms)
 	ask := func(s seed) ([]byte, error) { return s.join(c.Secrets, request) }
 	encoded, err := c.talkWithAnyRight(ctx, to.host, to.addr, ask)
-	if errors.Is(err, errInvalidVersion) {
-		return c.claimAtEarlierRelease(ctx, to, incarnation, claim)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -98,23 +94,6 @@ func (c *Client) claimAt(ctx context.Context, to target, incarnation uint64, cla
 		return nil, verdict.Refusal
 	}
 	return verdict.Members, checkAdmission(verdict.Members, incarnation, claim)
-}
-
-// claimAtEarlierRelease joins without the claim. A cluster with a member on an older release has no ledger that could
-// forbid the join.
-func (c *Client) claimAtEarlierRelease(
-	ctx context.Context, to target, incarnation uint64, claim healing.Claim,
-) ([]byte, error) {
-	if claim.Cause != "" {
-		return nil, healing.Refuse(healing.Unsupported, "%s runs an earlier release, which does not heal", to.addr)
-	}
-	members, err := c.offerVersions(incarnation, func(request []string) ([]byte, error) {
-		return c.askNode(ctx, to.host, to.addr, request)
-	})
-	if err != nil {
-		return nil, err
-	}
-	return members, checkAdmission(members, incarnation, claim)
 }
 
 // checkAdmission verifies that a membership lists the incarnation and belongs to the claimed cluster.

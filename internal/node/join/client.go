@@ -10,7 +10,6 @@ import (
 	"iter"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -50,9 +49,17 @@ func (c *Client) network() network.Network { return cmp.Or(c.Network, network.Sy
 // the encoded membership. After an error the admission may still happen, so the next attempt must have the same
 // incarnation.
 func (c *Client) Join(ctx context.Context, seeds []string, incarnation uint64) ([]byte, error) {
-	members, err := c.offerVersions(incarnation, func(request []string) ([]byte, error) {
+	offer := func(version uint32) ([]byte, error) {
+		request := c.request(incarnation, version)
+		if c.Learner {
+			request[3] += LearnerSuffix
+		}
 		return c.Ask(ctx, seeds, request)
-	})
+	}
+	members, err := offer(c.VersionLimit)
+	if errors.Is(err, errPastVersion) && c.VersionLimit < raftnode.VersionMax {
+		members, err = offer(raftnode.VersionMax)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -65,16 +72,6 @@ func (c *Client) request(incarnation uint64, version uint32) []string {
 	return []string{
 		c.RaftAddr, c.ClientAddr, fmt.Sprintf("%016x", incarnation), fmt.Sprint(version), string(c.Commands),
 	}
-}
-
-// offerVersions sends the request with the node's version limit, and retries without the limit if the cluster is
-// already past it.
-func (c *Client) offerVersions(incarnation uint64, ask func(request []string) ([]byte, error)) ([]byte, error) {
-	members, err := ask(c.request(incarnation, c.VersionLimit))
-	if errors.Is(err, errPastVersion) && c.VersionLimit < raftnode.VersionMax {
-		return ask(c.request(incarnation, raftnode.VersionMax))
-	}
-	return members, err
 }
 
 // target is one address of a seed, and the host name that the seed's certificate must have.
@@ -127,52 +124,20 @@ func (c *Client) reachableFirst(ctx context.Context, ips []string, port string) 
 
 // Ask sends a RAFT JOIN to each address of the seeds in turn, and returns the first successful answer.
 func (c *Client) Ask(ctx context.Context, seeds []string, request []string) ([]byte, error) {
+	join := func(s seed) ([]byte, error) { return s.join(c.Secrets, request) }
 	var errs []error
 	for to, err := range c.resolve(ctx, seeds) {
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		members, err := c.askNode(ctx, to.host, to.addr, request)
+		members, err := c.talk(ctx, to.host, to.addr, join)
 		if err == nil {
 			return members, nil
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", to.addr, err))
 	}
 	return nil, oneline.Error(errors.Join(errs...))
-}
-
-// askNode asks one node. host is its name in the seeds.
-//
-// A seed of an earlier release does not know LearnerSuffix. It admits the node as a future voter, and is then asked to
-// demote it. The leader cannot promote the node in between, because the node does not run yet.
-func (c *Client) askNode(ctx context.Context, host, addr string, request []string) ([]byte, error) {
-	join := func(request []string) ([]byte, error) {
-		return c.talk(ctx, host, addr, func(s seed) ([]byte, error) { return s.join(c.Secrets, request) })
-	}
-	if !c.Learner {
-		return join(request)
-	}
-	asLearner := slices.Clone(request)
-	asLearner[3] += LearnerSuffix
-	members, err := join(asLearner)
-	if !errors.Is(err, errInvalidVersion) {
-		return members, err
-	}
-	if members, err = join(request); err != nil {
-		return nil, err
-	}
-	incarnation, _ := strconv.ParseUint(request[2], 16, 64) // Join has formatted it
-	id, votes := raftnode.GetsVote(members, incarnation)
-	if !votes {
-		return members, nil
-	}
-	demote := func(s seed) ([]byte, error) { return nil, s.command("RAFT", "DEMOTE", strconv.FormatUint(id, 10)) }
-	if _, err := c.talk(ctx, host, addr, demote); err != nil {
-		return nil, fmt.Errorf(
-			"it runs an earlier release, and has admitted this node as a voter: send it RAFT DEMOTE %d (%w)", id, err)
-	}
-	return join(request)
 }
 
 // talkWithAnyRight is like talk, but retries without the password. The cluster secret suffices if the password is
@@ -223,7 +188,8 @@ func (s seed) login(user, password string) error {
 	if password == "" {
 		return nil
 	}
-	return s.command("AUTH", cmp.Or(user, "default"), password)
+	_, err := s.call(resp.Simple, []string{"AUTH", cmp.Or(user, "default"), password})
+	return err
 }
 
 // join sends RAFT JOIN, and returns the members. During a rollover it falls back on the former secrets.
@@ -239,12 +205,6 @@ func (s seed) join(secrets *wire.Secrets, request []string) (members []byte, err
 		}
 	}
 	return members, err
-}
-
-// command sends a command that is answered with OK.
-func (s seed) command(words ...string) error {
-	_, err := s.call(resp.Simple, words)
-	return err
 }
 
 // ask sends a command that is answered with a string.

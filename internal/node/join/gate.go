@@ -151,8 +151,8 @@ func (g *Gate) keysOf(request [][]byte) *wire.Keys {
 	return g.secrets.Check(exchange(request[:last]), proof)
 }
 
-// joinArgs is the number of arguments of RAFT JOIN without a proof. Older builds omit the last one, which describes
-// the commands. A proof adds proofArgs arguments.
+// joinArgs is the number of arguments of RAFT JOIN without a proof. The last one, which describes the commands, is
+// optional. A proof adds proofArgs arguments.
 const joinArgs, proofArgs = 5, 3
 
 // LearnerSuffix follows the version in the RAFT JOIN of a node that is to remain a learner. It is not a separate

@@ -11,11 +11,7 @@ import (
 	"redoubt/internal/shard"
 )
 
-// The causes of refusals, besides the errors of Inquire.
-var (
-	errPastVersion    = errors.New("the cluster is beyond the offered version")
-	errInvalidVersion = errors.New("the seed does not understand what follows the version")
-)
+var errPastVersion = errors.New("the cluster is beyond the offered version")
 
 // refusal is an error reply or an unexpected reply from a seed.
 type refusal struct {
@@ -33,7 +29,7 @@ func (r refusal) Error() string {
 
 func (r refusal) Unwrap() error { return r.cause }
 
-// decodeRefusal finds the cause of an error reply. A seed may run any release, so these texts are part of the protocol.
+// decodeRefusal finds the cause of an error reply. A seed may run another release, so these texts are part of the protocol.
 func decodeRefusal(reply peer.Error) refusal {
 	r := refusal{text: reply.Text}
 	_, waits := command.DecodeNotStarted(reply.Text)
@@ -46,8 +42,6 @@ func decodeRefusal(reply peer.Error) refusal {
 		r.cause = ErrNoLogin
 	case reply.Text == errWrongSecret.Text, reply.Text == errNoProof.Text:
 		r.cause = ErrOtherSecret
-	case reply.Text == "ERR invalid version":
-		r.cause = errInvalidVersion
 	case strings.Contains(reply.Text, "the cluster is at version "): // a raftnode.VersionError
 		r.cause = errPastVersion
 	case strings.Contains(reply.Text, string(shard.ErrOtherCluster)):

@@ -28,13 +28,7 @@ type Protection struct {
 
 // Check returns an error if a running node would be incompatible with the restarted ones, even after RelaxTLS.
 func (p Protection) Check(ctx context.Context, conn redis.Conn, raftAddr string) error {
-	mode, answered := peerTLS(conn)
-	if isEarlier := answered && mode == ""; isEarlier && !p.Secrets.Optional() {
-		if err := p.CheckSecret(conn); err != nil {
-			return fmt.Errorf("%w, and its release cannot roll it over: upgrade with the former secret, "+
-				"and change that afterwards", err)
-		}
-	}
+	mode, _ := peerTLS(conn)
 	switch {
 	case mode == "off":
 	case p.Certs != nil:
@@ -46,7 +40,7 @@ func (p Protection) Check(ctx context.Context, conn redis.Conn, raftAddr string)
 		trustsNobody := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: x509.NewCertPool()}
 		trustsNobody.ServerName = network.ProbeName
 		if p.certificateError(ctx, raftAddr, trustsNobody) != nil {
-			return errors.New("the node uses TLS with its peers, and refuses the login or runs an earlier release: " +
+			return errors.New("the node uses TLS with its peers, and refuses the login: " +
 				"turn that TLS off in a separate upgrade, after all other changes")
 		}
 	}
@@ -77,14 +71,14 @@ func RelaxTLS(conn redis.Conn) error {
 	if !answered {
 		return errors.New("the node does not answer, and may still require TLS of its peers")
 	}
-	if mode == "" || mode == "off" {
+	if mode == "off" {
 		return nil
 	}
 	_, err := conn.Do("CONFIG", "SET", "peer-tls", "allow")
 	return err
 }
 
-// peerTLS returns the parameter peer-tls, which earlier releases lack.
+// peerTLS returns the parameter peer-tls.
 func peerTLS(conn redis.Conn) (mode string, answered bool) {
 	if conn == nil {
 		return "", false

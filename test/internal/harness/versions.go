@@ -15,8 +15,7 @@ var NewestVersion = fmt.Sprint(raftnode.VersionMax)
 // ReleasedVersion is the cluster version of the last release.
 var ReleasedVersion = fmt.Sprint(gate.Released)
 
-// CapAt returns the environment of a node that caps the version. Older builds would refuse the flag, but only warn of
-// the variable.
+// CapAt returns the environment of a node that caps the version.
 func CapAt(version string) []string { return []string{"REDOUBT_MAX_CLUSTER_VERSION=" + version} }
 
 // AwaitVersion waits until all nodes are at a cluster version.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"testing"
 
-	"redoubt/internal/cluster/gate"
 	"redoubt/test/firstrelease"
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
@@ -51,45 +50,34 @@ func TestLateFounder(t *testing.T) {
 // TestLateFounderOfRelease: a late founder with an older build is kept out, and enters after its upgrade.
 func TestLateFounderOfRelease(t *testing.T) {
 	t.Parallel()
-	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
-		old := r.Program(t)
-		c := foundWithTwo(t, harness.Binary)
-		c[0].MustDo("JSON.SET", "first", "$", "1")
-		c[:2].AwaitNewestVersion(t)
-		c[2].Program = old
-		c[2].Launch()
-		refusal := fmt.Sprintf("the cluster is at version %s, and the build of node 3 knows versions up to %d",
-			harness.NewestVersion, r.Version)
-		if r.Version == gate.Healing { // release 0.9.0 waits before the handshake that would tell it the reason
-			refusal = "shows an earlier cluster, but no running member of that cluster answers"
-		} else if r.Version > gate.Healing { // later ones learn it from their inquiry
-			refusal = fmt.Sprintf("the cluster is at version %s, and this build knows versions up to %d",
-				harness.NewestVersion, r.Version)
-		}
-		c[2].AwaitOutput(refusal)
-		c[2].Kill()
-		admitLateFounder(t, c)
-	})
+	old := firstrelease.Last.Program(t)
+	c := foundWithTwo(t, harness.Binary)
+	c[0].MustDo("JSON.SET", "first", "$", "1")
+	c[:2].AwaitNewestVersion(t)
+	c[2].Program = old
+	c[2].Launch()
+	c[2].AwaitOutput(fmt.Sprintf("the cluster is at version %s, and this build knows versions up to %s",
+		harness.NewestVersion, harness.ReleasedVersion))
+	c[2].Kill()
+	admitLateFounder(t, c)
 }
 
-// TestUpgradeWithoutFounder: a cluster of a release, one of whose founders has never started, does not rise above
-// that release before its last node is upgraded.
+// TestUpgradeWithoutFounder: a cluster of the last release, one of whose founders has never started, does not rise
+// above that release before its last node is upgraded.
 func TestUpgradeWithoutFounder(t *testing.T) {
 	t.Parallel()
-	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
-		c := foundWithTwo(t, r.Program(t))
-		c[1].MustDo("SET", "key", "value")
-		c[0].Program = harness.Binary
-		c[0].RestartWith(nil)
-		nodetest.Eventually(t, "the upgraded node leads", func() bool {
-			_, err := c[0].Do("RAFT", "TRANSFER", "1")
-			return err == nil
-		})
-		c[:1].AwaitCap(t, fmt.Sprint(r.Version), "2")
-		c[1].MustDo("RAFT", "VERIFY")
-		c[1].Program = harness.Binary
-		c[1].RestartWith(nil)
-		c[:2].AwaitNewestVersion(t)
-		admitLateFounder(t, c)
+	c := foundWithTwo(t, firstrelease.Last.Program(t))
+	c[1].MustDo("SET", "key", "value")
+	c[0].Program = harness.Binary
+	c[0].RestartWith(nil)
+	nodetest.Eventually(t, "the upgraded node leads", func() bool {
+		_, err := c[0].Do("RAFT", "TRANSFER", "1")
+		return err == nil
 	})
+	c[:1].AwaitCap(t, harness.ReleasedVersion, "2")
+	c[1].MustDo("RAFT", "VERIFY")
+	c[1].Program = harness.Binary
+	c[1].RestartWith(nil)
+	c[:2].AwaitNewestVersion(t)
+	admitLateFounder(t, c)
 }

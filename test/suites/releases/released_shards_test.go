@@ -86,10 +86,7 @@ func insist(p *harness.Node, args ...string) {
 // move between leaders of both builds, and for a while the shards have different cluster versions.
 func TestShardsUpgrade(t *testing.T) {
 	t.Parallel()
-	firstrelease.EachSince(t, gate.Shards, testShardsUpgrade)
-}
-
-func testShardsUpgrade(t *testing.T, r firstrelease.Release) {
+	r := firstrelease.Last
 	old := r.Program(t)
 	home := foundShard(t, old, "--sharding")
 	insist(home[0], "SHARD", "BALANCE", "OFF")

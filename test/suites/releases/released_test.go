@@ -120,14 +120,10 @@ func TestReleasedRecoveries(t *testing.T) {
 	})
 }
 
-// TestNoRollback starts each release on a directory of this build. It must refuse before it touches the log.
+// TestNoRollback starts the last release on a directory of this build. It must refuse before it touches the log.
 func TestNoRollback(t *testing.T) {
 	t.Parallel()
-	firstrelease.Each(t, testNoRollback)
-}
-
-func testNoRollback(t *testing.T, r firstrelease.Release) {
-	old := r.Program(t)
+	old := firstrelease.Last.Program(t)
 	p, value := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t)), strings.Repeat("v", 10_000)
 	p.Start()
 	harness.Nodes{p}.AwaitNewestVersion(t)
@@ -145,15 +141,12 @@ func testNoRollback(t *testing.T, r firstrelease.Release) {
 	}
 }
 
-// TestReleaseUpgrade exchanges three nodes of each release one by one, under load. Both builds lead meanwhile, send
+// TestReleaseUpgrade exchanges three nodes of the last release one by one, under load. Both builds lead meanwhile, send
 // snapshots to each other, and execute the calls that the release has recorded: random ones of all types, and trims,
 // pops and scripts on large collections.
 func TestReleaseUpgrade(t *testing.T) {
 	t.Parallel()
-	firstrelease.Each(t, testReleaseUpgrade)
-}
-
-func testReleaseUpgrade(t *testing.T, r firstrelease.Release) {
+	r := firstrelease.Last
 	old := r.Program(t)
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("what all nodes of the cluster know\n"), 0o600); err != nil {
@@ -185,16 +178,10 @@ func testReleaseUpgrade(t *testing.T, r firstrelease.Release) {
 	if got := c[0].RaftField("version"); got != fmt.Sprint(r.Version) {
 		t.Errorf("with a node of the release, the cluster is at version %s", got)
 	}
-	if undoesEndlessScripts(t, c) != (r.Version >= gate.Bounds) {
-		t.Error("with a node of the release, a script is not executed as there")
-	}
 	load.lead(c[2])
 	load.compare()
 	load.exchange(c[2], stop, harness.Binary)
 	c.AwaitNewestVersion(t)
-	if !undoesEndlessScripts(t, c) {
-		t.Error("after the upgrade, a script is still executed as in the first release")
-	}
 	load.goOn(200)
 	load.end()
 

@@ -93,23 +93,22 @@ func TestRecoveryKeepsRisenVersion(t *testing.T) {
 func TestUnknownVersionLimit(t *testing.T) {
 	t.Parallel()
 	out := harness.ExitOutput(harness.NewNode(t, 1, "--max-cluster-version", fmt.Sprint(raftnode.VersionMax+1)))
-	if !strings.Contains(out, "must be from 1 to "+harness.NewestVersion) {
+	if !strings.Contains(out, "must be from "+harness.ReleasedVersion+" to "+harness.NewestVersion) {
 		t.Errorf("the node ends with %s", out)
 	}
 }
 
-// TestRollback returns from this build to each release.
+// TestRollback returns from this build to the last release.
 func TestRollback(t *testing.T) {
 	t.Parallel()
-	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
-		old := r.Program(t)
-		t.Run("cluster", func(t *testing.T) { testClusterReturns(t, r, old) })
-		t.Run("single", func(t *testing.T) { testSingleNodeReturns(t, r, old) })
-	})
+	r := firstrelease.Last
+	old := r.Program(t)
+	t.Run("cluster", func(t *testing.T) { testClusterReturns(t, r, old) })
+	t.Run("single", func(t *testing.T) { testSingleNodeReturns(t, r, old) })
 }
 
 // testClusterReturns upgrades three nodes under load while they hold the version, and returns each of them to the
-// release. This build also writes an archive, which the release continues if it knows archives.
+// release. This build also writes an archive, which the release continues.
 func testClusterReturns(t *testing.T, r firstrelease.Release, old string) {
 	version, archive := fmt.Sprint(r.Version), t.TempDir()
 	archived := []string{"REDOUBT_ARCHIVE=" + archive}
