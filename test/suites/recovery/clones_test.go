@@ -3,9 +3,7 @@
 package recovery_test
 
 import (
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -231,32 +229,22 @@ func TestCloneCannotHaltThroughArchive(t *testing.T) {
 	}
 }
 
-func TestWaitingRestoreStaysACopy(t *testing.T) {
+// An empty node has the archive of a cluster that it cannot reach, and that keeps writing.
+func TestTokenSparesUnreachableOriginal(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		archive := filepath.Join(t.TempDir(), "archive")
 		original := startWith(t, 1, "--archive", archive)
-		mount := filepath.Join(t.TempDir(), "mount")
-		mountOver := func(target string) {
-			if err := errors.Join(os.RemoveAll(mount), os.Symlink(target, mount)); err != nil {
-				t.Fatal(err)
-			}
-		}
-		mountOver(archive)
 		copied := harness.NewMember(t, 1).Process
-		copied.Args = append(copied.Args, "--archive", mount, "--restore-to", passMoment())
+		copied.Args = append(copied.Args, "--archive", archive)
 		copied.LinkTo(original.all[0]).Cut()
-		copied.Launch()
-		for range 40 {
-			original.all[0].MustDo("INCR", "early")
-			time.Sleep(time.Second)
-		}
-		time.Sleep(time.Minute)
-		awaitReason(t, copied, "counts as a copy")
-
-		mountOver(mount) // a loop, which makes the archive unreadable
-		awaitReason(t, copied, "symbolic links")
-		mountOver(archive)
-		time.Sleep(time.Minute)
-		awaitReason(t, copied, "counts as a copy")
+		launchWaiting(t, copied)
+		original.all[0].Kill()
+		token := harness.Token(t, copied, "Keep timeline", "--at", passMoment())
+		launch(original.all...)
+		original.awaitKeys(original.all, "early")
+		harness.SetArchived(t, original.all[0], "later")
+		harness.Recover(token, copied)
+		awaitReason(t, copied, "the token does not give up")
+		harness.SetArchived(t, original.all[0], "last")
 	})
 }

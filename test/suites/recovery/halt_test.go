@@ -298,8 +298,8 @@ func TestLearnerIsAWitness(t *testing.T) {
 
 func TestArchiveHaltsTheCluster(t *testing.T) {
 	choices := map[string]func(r *rollback, archive string){
-		"restore": func(r *rollback, _ string) {
-			relaunchOver(time.Now().Format(time.RFC3339Nano), r.all...)
+		"rewind": func(r *rollback, _ string) {
+			rewind(r.t, passMoment(), r.all...)
 			r.awaitKeys(r.all, "early", "lost")
 		},
 		"plan": func(r *rollback, _ string) {
@@ -539,20 +539,20 @@ func TestLongAbsenceHaltsNothing(t *testing.T) {
 func TestCopiesFromBeforeARestore(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		restore := func(c *nodetest.Cluster) {
-			relaunchOver(time.Now().Format(time.RFC3339Nano), c.Nodes...)
+			rewind(t, passMoment(), c.Nodes...)
 			harness.AwaitKeyCount(t, c.Nodes[0], 1, "early")
 		}
 		r := rollBack(t, 3, 3, restore, "--self-heal", "--archive", filepath.Join(t.TempDir(), "archive"))
 		launch(r.all...)
-		awaitInLog(t, r.all[0], "set --overwrite-to 2")
-		relaunchOver("", r.all...)
+		awaitInLog(t, r.all[0], "the token does not give up")
+		harness.Recover("", r.all...)
 		r.awaitKeys(r.all, "early")
 		harness.SetArchived(t, r.all[0], "on the old volumes") // the archive now has two heads
 		harness.Token(t, r.all[0], "Keep the serving cluster.*Gives up the writes after")
 		harness.Recover(harness.Token(t, r.all[0], "Keep timeline.*including any made until"), r.all...)
 		r.awaitKeys(r.all, "early", "lost")
 		harness.SetArchived(t, r.all[0], "later")
-		relaunchOver(passMoment(), r.all...) // one head is left
+		rewind(t, passMoment(), r.all...) // one head is left
 		r.awaitKeys(r.all, "early", "lost", "later")
 	})
 }

@@ -216,25 +216,6 @@ func TestForgottenToken(t *testing.T) {
 	})
 }
 
-// The time stays set after a token has overridden it, and outlives all directories.
-func TestOverriddenTimeStaysSpent(t *testing.T) {
-	scenario.Run(t, func(t *testing.T) {
-		r := startWith(t, 1, "--self-heal", "--archive", filepath.Join(t.TempDir(), "archive"))
-		p := r.all[0]
-		overridden := passMoment()
-		harness.SetArchived(t, p, "later")
-		token := harness.Token(t, p, "Keep timeline", "--at", passMoment())
-		p.Env = append(p.Env, "REDOUBT_OVERWRITE_TO="+overridden)
-		harness.Recover(token, p)
-		r.awaitKeys(r.all, "early", "later")
-		harness.SetArchived(t, p, "last")
-
-		p.Env = append(p.Env, "REDOUBT_RECOVERY=")
-		launchEmpty(p)
-		awaitInLog(t, p, "is spent")
-	})
-}
-
 // leaveToken loses the majority and recovers from the first node, with a token that stays in the nodes' settings.
 func leaveToken(t *testing.T, r *rollback) (survivor *nodetest.Process, unseen []*nodetest.Process) {
 	survivor, unseen = r.all[0], r.all[1:]
@@ -247,7 +228,7 @@ func leaveToken(t *testing.T, r *rollback) (survivor *nodetest.Process, unseen [
 	return survivor, unseen
 }
 
-// A leftover token neither overrides a new time, nor mistakes the result for the cluster of an unseen member.
+// Members that still have an earlier token do not mistake the result of a rewind for the cluster that they await.
 func TestLeftoverTokenAllowsRewind(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		r := startWith(t, 3, "--self-heal", "--archive", filepath.Join(t.TempDir(), "archive"))
@@ -255,8 +236,12 @@ func TestLeftoverTokenAllowsRewind(t *testing.T) {
 		harness.SetArchived(t, survivor, "later")
 		moment := passMoment()
 		harness.SetArchived(t, survivor, "mistake")
-		relaunchOver(moment, r.all...)
+		leftover := slices.Clone(survivor.Env)
+		rewind(t, moment, r.all...)
 		r.awaitKeys(r.all, "early", "later")
+		for _, p := range unseen {
+			p.Env = leftover
+		}
 		launch(unseen...)
 		r.awaitKeys(r.all, "early", "later")
 	})

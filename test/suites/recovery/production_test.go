@@ -157,15 +157,16 @@ func runProduction(t *testing.T, withTLS bool) {
 	harness.MustContain(t, s.run(local.Replace(restoreCopy)), "verified from", value)
 	s.run("live status")
 
-	// After a real restore, the archive has two lines. The setting is that of the earlier releases.
+	// After a real restore, the archive has two lines.
 	s.run(`kill -9 ${pid[@]}; wait; rm -r d1 d2 d3
-for n in 1 2 3; do REDOUBT_RESTORE_TO=2999-01-01T00:00:00Z boot $n; done
-until live call SET drill "in the second line"; do sleep 0.5; done`)
+boot 1; boot 2; boot 3; hosts="1 2 3"`)
+	s.recover(1, "", `(?s)(empty.*){3}Keep timeline`)
+	s.run(`until live call SET drill "in the second line"; do sleep 0.5; done`)
 	harness.MustContain(t, s.run(local.Replace(restoreCopy)), "in the second line")
 
 	s.run(`live call SET drill "on the survivor"; (unit 3 call GET drill)
 kill -9 ${pid[1]} ${pid[2]}; wait ${pid[1]} ${pid[2]} || rm -r d1 d2
-boot 1; boot 2; hosts="1 2 3"`)
+boot 1; boot 2`)
 	s.recover(1, "", `(?s)no leader.*Keep \S+3\b[^\n]*\n +Recommended`)
 	s.expectAt(1, "drill", "on the survivor")
 }

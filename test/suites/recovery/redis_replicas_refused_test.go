@@ -33,7 +33,8 @@ var lineageEnds = map[string]func(t *testing.T, p *harness.Node, write func()){
 		write()
 		p.AwaitArchive()
 		p.DropVolume()
-		p.Args = append(p.Args, "--restore-to", moment)
+		rewind(t, moment, p.Process)
+		p.AwaitAnswer()
 	},
 	"recover": func(t *testing.T, p *harness.Node, write func()) {
 		write()

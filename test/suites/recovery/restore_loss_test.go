@@ -6,8 +6,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -81,60 +79,61 @@ func writeUnarchived(t *testing.T, nodes []*nodetest.Process, archives []string)
 	return moment
 }
 
-// acceptNamedLoss gives all nodes the consent for which the first one asks.
-func acceptNamedLoss(t *testing.T, nodes []*nodetest.Process) {
-	t.Helper()
-	awaitInLog(t, nodes[0], "--restore-without")
-	span := regexp.MustCompile(`--restore-without (\S+Z)`).FindStringSubmatch(nodes[0].LastOutput())[1]
-	for _, p := range nodes {
-		p.Env = append(p.Env, "REDOUBT_RESTORE_WITHOUT="+span)
-	}
-}
+// namesUnarchived matches a row that restores the archive, and names what only the logs hold.
+const namesUnarchived = `Keep timeline.*Gives up the (possibly acknowledged )?writes after entry \d+ `
 
-func TestRestoreAwaitsUnshippedWrites(t *testing.T) {
+func TestRewindNamesUnshippedWrites(t *testing.T) {
 	for name, shared := range map[string]bool{"one archive": true, "three archives": false} {
 		t.Run(name, func(t *testing.T) {
 			scenario.Run(t, func(t *testing.T) {
 				nodes, archives := startArchiving(t, shared)
 				moment := writeUnarchived(t, nodes, archives)
-				relaunchOver(moment, nodes...)
 				for _, p := range nodes {
-					awaitInLog(t, p, "would lose writes")
+					harness.Token(t, p, namesUnarchived, "--at", moment)
 				}
-				relaunchOver("", nodes...)
+				launch(nodes...)
 				awaitNoLag(t, nodes...)
-				relaunchOver(moment, nodes...)
+				rewind(t, moment, nodes...)
 				harness.AwaitKeyCount(t, nodes[2], 1, "unarchived")
+				for _, p := range nodes {
+					harness.SetArchived(t, p, "later")
+				}
 			})
 		})
 	}
 }
 
-// The founders have lost their volumes.
-func TestRestoreAwaitsLogOfLearner(t *testing.T) {
+// The founders have lost their volumes, and the learner is down during the first plan.
+func TestTokenSparesLogOfLearner(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
-		nodes, archives := startArchiving(t, true)
+		founders, archives := startArchiving(t, true)
 		learner := harness.NewNode(t, 4, "--self-heal", "--learner", "--archive", archives[0],
-			"--raft-listen", ports.Cluster.Free(t), "--join", nodes[0].Addr).Process
+			"--raft-listen", ports.Cluster.Free(t), "--join", founders[0].Addr).Process
 		learner.Start()
 		harness.SetArchived(t, learner, "second")
-		nodes = append(nodes, learner)
-		moment := writeUnarchived(t, nodes, archives)
-		for _, p := range nodes[:3] {
-			p.DropVolume()
-		}
-		relaunchOver(moment, nodes...)
-		awaitInLog(t, nodes[0], "redoubt recover")
-		acceptNamedLoss(t, nodes)
-		relaunchOver(moment, nodes...)
-		awaitNoLag(t, nodes...)
+		all := append(founders, learner)
+		duringOutage(t, all, archives, func() {
+			founders[0].MustDo("SET", "unarchived", "1")
+			harness.AwaitKeyCount(t, learner, 1, "unarchived")
+		})
+		launchWaiting(t, founders...)
+		harness.MustContain(t, harness.Plan(founders[0]), "Not seen: "+harness.RaftAddr(learner))
+		token := harness.Token(t, founders[0], "Keep timeline")
+		harness.Recover(token, learner)
+		awaitInLog(t, learner, "has yet to start")
+		harness.Recover(token, founders...)
+		awaitInLog(t, founders[0], "the token does not give up")
+		mustKeepDirectories(t, learner)
 
-		relaunchOver(writeUnarchived(t, nodes, archives), nodes...) // the consent is still set
-		awaitInLog(t, nodes[0], "would lose writes")
+		harness.Token(t, founders[0], namesUnarchived+".*"+harness.RaftAddr(learner))
+		harness.Recover(harness.Token(t, founders[0], keeps(learner)+".*Recommended"), all...)
+		for _, p := range all {
+			harness.AwaitKeyCount(t, p, 3, "first", "second", "unarchived")
+		}
 	})
 }
 
-func TestRestoreAwaitsTruncatedWrites(t *testing.T) {
+func TestRewindNamesTruncatedWrites(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		nodes, archives := startArchiving(t, true)
 		var moment string
@@ -143,54 +142,48 @@ func TestRestoreAwaitsTruncatedWrites(t *testing.T) {
 			moment = passMoment()
 			nodes[0].MustDo("SET", "late", "1")
 			for _, p := range nodes { // a snapshot replaces each log
-				relaunchEmpty(t, "", p)
+				launchEmpty(p)
 				nodetest.Eventually(t, "the node votes", func() bool { return p.RaftField("role") == "follower" })
 				p.AwaitCaughtUp()
 			}
 		})
-		relaunchOver(moment, nodes...)
-		awaitInLog(t, nodes[0], "would lose writes")
-		acceptNamedLoss(t, nodes)
-		relaunchOver(moment, nodes...)
+		harness.Recover(harness.Token(t, nodes[0], namesUnarchived, "--at", moment), nodes...)
 		harness.AwaitKeyCount(t, nodes[0], 1, "first", "unarchived", "late")
 	})
 }
 
-func TestRestoreAwaitsLongerArchive(t *testing.T) {
+// Each node has an archive of its own, and that of the first lacks a write.
+func TestTokenRestoresLongerArchive(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
-		nodes, archives := startArchiving(t, false)
+		nodes, _ := startArchiving(t, false)
 		nodes[0].Stop()
 		harness.SetArchived(t, nodes[1], "second")
 		awaitNoLag(t, nodes[1:]...)
-		moment := passMoment()
-		relaunchEmpty(t, moment, nodes...)
-		awaitReason(t, nodes[0], "may hold writes until")
-		longer := t.TempDir()
-		if err := os.CopyFS(longer, os.DirFS(archives[1])); err != nil {
-			t.Fatal(err)
+		launchWaiting(t, nodes...)
+		harness.Recover(harness.Token(t, nodes[1], "Keep timeline.*Recommended"), nodes...)
+		for _, p := range nodes {
+			harness.AwaitKeyCount(t, p, 1, "second")
+			harness.SetArchived(t, p, "later")
 		}
-		nodes[0].Args = append(nodes[0].Args, "--archive", longer)
-		relaunchEmpty(t, moment, nodes[0])
-		harness.AwaitKeyCount(t, nodes[2], 1, "second")
 	})
 }
 
 // Before the moment, the first archive lacks only the entries of an election.
-func TestRestoreIgnoresEntriesWithoutWrites(t *testing.T) {
+func TestRewindIgnoresEntriesWithoutWrites(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		nodes, _ := startArchiving(t, false)
 		nodes[0].Stop()
-		relaunchOver("", nodes[1:]...)
+		launch(nodes[1:]...)
 		awaitNoLag(t, nodes[1:]...)
 		moment := passMoment()
 		harness.SetArchived(t, nodes[1], "late")
-		relaunchOver(moment, nodes...)
+		rewind(t, moment, nodes...)
 		harness.AwaitKeyCount(t, nodes[0], 1, "first", "late")
 	})
 }
 
 // Old copies of the volumes have logged other writes at the indexes of the archive, and beyond them.
-func TestRestoreOverForkedLogs(t *testing.T) {
+func TestRewindOverForkedLogs(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		nodes, archives := startArchiving(t, true)
 		var copies []string
@@ -203,66 +196,17 @@ func TestRestoreOverForkedLogs(t *testing.T) {
 			for i, p := range nodes {
 				p.RestoreVolume(copies[i])
 			}
-			relaunchOver("", nodes...)
+			launch(nodes...)
 			harness.AwaitKeyCount(t, nodes[0], 1, "first")
 			for range 5 {
 				nodes[0].MustDo("INCR", "forked")
 			}
 		})
-		relaunchOver(passMoment(), nodes...)
-		awaitInLog(t, nodes[0], "would lose writes")
-		relaunchOver(moment, nodes...)
+		harness.Token(t, nodes[0], namesUnarchived, "--at", passMoment())
+		launch(nodes...)
+		(&rollback{t: t}).awaitHalt(nodes...)
+		harness.Recover(harness.Token(t, nodes[0], namesUnarchived, "--at", moment), nodes...)
 		harness.AwaitKeyCount(t, nodes[0], 1, "second")
-	})
-}
-
-func TestFutureMomentStaysRefused(t *testing.T) {
-	scenario.Run(t, func(t *testing.T) {
-		nodes, archives := startArchiving(t, true)
-		future := time.Now().Add(10 * time.Second)
-		moment := future.Format(time.RFC3339Nano)
-		expectRefused := func(p *nodetest.Process) {
-			t.Helper()
-			harness.AwaitKeyCount(t, p, 1, "late")
-			awaitInLog(t, p, "restore-refused")
-		}
-		relaunchOver(moment, nodes[0])
-		time.Sleep(time.Until(future) + time.Second)
-		harness.SetArchived(t, nodes[0], "late")
-		duringOutage(t, nodes, archives, func() {
-			nodes[1].DropVolume()
-			for _, p := range nodes[1:] {
-				relaunchOver(moment, p)
-				expectRefused(p)
-			}
-		})
-		relaunchOver(moment, nodes...)
-		expectRefused(nodes[0])
-		harness.SetArchived(t, nodes[0], "later")
-		relaunchEmpty(t, "", nodes...)
-		awaitReason(t, nodes[0], "is spent")
-	})
-}
-
-func TestLeftoverMomentsAreHarmless(t *testing.T) {
-	scenario.Run(t, func(t *testing.T) {
-		p := newHealingNode(t, t.TempDir())
-		p.Start()
-		relaunchOver(flushByMistake(t, p), p)
-		harness.AwaitKeyCount(t, p, 1, "early")
-		harness.SetArchived(t, p, "second")
-		relaunchEmpty(t, passMoment(), p)
-		harness.AwaitKeyCount(t, p, 1, "second")
-		harness.SetArchived(t, p, "third")
-		relaunchOver(flushByMistake(t, p), p)
-		harness.AwaitKeyCount(t, p, 1, "third")
-
-		p.Args = append(p.Args, "--restore-over")
-		p.Restart()
-		awaitInLog(t, p, "restore-armed")
-		relaunchEmpty(t, "", p)
-		if advice := awaitReason(t, p, `written at \S+ (.*)`); !strings.HasPrefix(advice, "First remove --restore-over") {
-			t.Errorf("the advice is %s", advice)
-		}
+		harness.AwaitKeyCount(t, nodes[0], 0, "forked")
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -20,14 +19,29 @@ import (
 	"redoubt/test/ports"
 )
 
-// relaunchOver kills the nodes, and starts them on their data with a moment to restore, which may be "".
+// relaunchOver kills the nodes, and starts them on their data with a moment to restore.
 func relaunchOver(moment string, nodes ...*nodetest.Process) {
 	for _, p := range nodes {
 		p.Kill()
-	}
-	for _, p := range nodes {
 		p.Env = append(p.Env, "REDOUBT_OVERWRITE_TO="+moment)
 		p.Launch()
+	}
+}
+
+// rewind plans a return to a moment at the first node, and restarts the nodes with the token, which it returns.
+func rewind(t *testing.T, moment string, nodes ...*nodetest.Process) string {
+	t.Helper()
+	token := harness.Token(t, nodes[0], "Keep timeline", "--at", moment)
+	harness.Recover(token, nodes...)
+	return token
+}
+
+// launchWaiting starts the nodes on empty directories, and returns once a plan can see that all of them wait.
+func launchWaiting(t *testing.T, nodes ...*nodetest.Process) {
+	t.Helper()
+	launchEmpty(nodes...)
+	for _, p := range nodes {
+		awaitInLog(t, p, "waiting to start")
 	}
 }
 
@@ -40,11 +54,10 @@ func awaitInLog(t *testing.T, p *nodetest.Process, text string) {
 func flushByMistake(t *testing.T, p *nodetest.Process) string {
 	t.Helper()
 	harness.SetArchived(t, p, "early")
-	moment := time.Now().Add(50 * time.Millisecond)
-	time.Sleep(time.Until(moment) + 50*time.Millisecond)
+	moment := passMoment()
 	p.MustDo("FLUSHALL")
 	harness.SetArchived(t, p, "late")
-	return moment.Format(time.RFC3339Nano)
+	return moment
 }
 
 // onlySetAside returns the one content that a node has set aside.
@@ -57,10 +70,10 @@ func onlySetAside(t *testing.T, p *nodetest.Process) string {
 	return filepath.Dir(found[0])
 }
 
-func TestRestoreOverData(t *testing.T) {
+func TestRewindSetsDataAside(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		archive := filepath.Join(t.TempDir(), "archive")
-		flags := []string{"--self-heal", "--max-cluster-version=3", "--archive", archive}
+		flags := []string{"--self-heal", "--archive", archive}
 		c := nodetest.NewCluster(t, "", ports.Cluster, 3, flags...)
 		c.Start()
 		all := c.Nodes
@@ -72,20 +85,20 @@ func TestRestoreOverData(t *testing.T) {
 		}
 		moment := flushByMistake(t, c.Leader())
 
-		relaunchOver(moment, all[0])
-		awaitInLog(t, all[0], "still runs the cluster")
-		relaunchOver("", all[0])
+		rewind(t, moment, all[0])
+		awaitInLog(t, all[0], "has yet to restart")
+		harness.Recover("", all[0])
 		harness.AwaitKeyCount(t, all[0], 1, "late")
 
 		absent := all[4]
 		absent.Kill()
-		relaunchOver(moment, all[:4]...)
+		token := rewind(t, moment, all[:4]...)
 		for _, p := range all[:4] {
 			harness.AwaitKeyCount(t, p, 1, "early")
 			harness.AwaitKeyCount(t, p, 0, "late")
 		}
 		harness.SetArchived(t, all[0], "new")
-		relaunchOver(moment, absent) // the moment is spent by now
+		harness.Recover(token, absent)
 		harness.AwaitKeyCount(t, absent, 2, "early", "new")
 
 		for _, p := range all {
@@ -94,7 +107,7 @@ func TestRestoreOverData(t *testing.T) {
 		if err := os.Rename(archive, archive+".unmounted"); err != nil {
 			t.Fatal(err)
 		}
-		relaunchOver(moment, all...)
+		launch(all...)
 		for _, p := range all {
 			harness.AwaitKeyCount(t, p, 2, "early", "new")
 		}
@@ -103,46 +116,28 @@ func TestRestoreOverData(t *testing.T) {
 			p.Kill()
 			p.Args = append(p.Args, "--archive=", "--data-dir", onlySetAside(t, p))
 		}
-		relaunchOver("", all...)
+		harness.Recover("", all...)
 		for _, p := range all {
 			harness.AwaitKeyCount(t, p, 1, "late")
 		}
 	})
 }
 
-// TestRestoreOverKeepsData tries starts that must not restore, before and after one that must.
-func TestRestoreOverKeepsData(t *testing.T) {
+// A rollback of the settings brings back the token of an earlier rewind.
+func TestEarlierTokenRewindsNothing(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		archive := filepath.Join(t.TempDir(), "archive")
 		p := newHealingNode(t, archive)
 		p.Start()
-		moment := flushByMistake(t, p)
-		relaunchOver("2001-01-01T00:00:00Z", p)
-		awaitInLog(t, p, "is not restored")
-
-		stranger := newHealingNode(t, "")
-		stranger.Start()
-		stranger.Args = append(stranger.Args, "--archive", archive)
-		relaunchOver(moment, stranger)
-		awaitInLog(t, stranger, "no timeline of the cluster of this data directory")
-
-		p.Kill()
-		p.Env = append(p.Env, "REDOUBT_OVERWRITE_TO=", "REDOUBT_RESTORE_TO="+moment)
-		p.Start()
-		harness.SetArchived(t, p, "later")
-		harness.AwaitKeyCount(t, p, 0, "early")
-		relaunchOver(moment, p) // the wrong flag was used at first
+		earlier := rewind(t, flushByMistake(t, p), p)
 		harness.AwaitKeyCount(t, p, 1, "early")
-
 		harness.SetArchived(t, p, "new")
-		relaunchOver(time.Now().Format(time.RFC3339Nano), p)
-		harness.AwaitKeyCount(t, p, 1, "new")
-		relaunchOver(moment, p) // a rollback: only the archive knows the first moment now
+		rewind(t, flushByMistake(t, p), p)
 		harness.AwaitKeyCount(t, p, 1, "new")
 
-		cluster := p.RaftField("cluster")
+		harness.Recover(earlier, p)
+		harness.AwaitKeyCount(t, p, 1, "new")
 		p.Kill()
-		harness.MustRun(t, "recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", cluster)
 		if err := os.RemoveAll(archive); err != nil {
 			t.Fatal(err)
 		}
@@ -151,45 +146,53 @@ func TestRestoreOverKeepsData(t *testing.T) {
 	})
 }
 
-// TestRestoreOverAfterJoining: an empty node with the settings joins the old cluster, and still takes part in the
-// restore.
-func TestRestoreOverAfterJoining(t *testing.T) {
+// The data directory belongs to another cluster than the archive and the token.
+func TestRewindSparesStranger(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		archive := filepath.Join(t.TempDir(), "archive")
+		p := newHealingNode(t, archive)
+		p.Start()
+		token := harness.Token(t, p, "Keep timeline", "--at", flushByMistake(t, p))
+		stranger := newHealingNode(t, "")
+		stranger.Start()
+		stranger.MustDo("SET", "own", "1")
+		stranger.Kill()
+		p.RestoreVolume(stranger.SnapshotVolume())
+		harness.Recover(token, p)
+		awaitInLog(t, p, "the token does not give up")
+		harness.Recover("", p)
+		harness.AwaitKeyCount(t, p, 1, "own")
+	})
+}
+
+// A node joins the old cluster after the plan, and still takes part in the rewind.
+func TestRewindAfterJoining(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		archive := filepath.Join(t.TempDir(), "archive")
 		founder, joiner := newHealingNode(t, archive), newHealingNode(t, archive)
 		founder.Start()
-		moment := flushByMistake(t, founder)
-		joiner.Args = append(joiner.Args, "--join", founder.Addr, "--restore-over", "--restore-to", moment)
-		joiner.Start()
+		token := harness.Token(t, founder, "Keep timeline", "--at", flushByMistake(t, founder))
+		joiner.Args = append(joiner.Args, "--join", founder.Addr)
+		harness.Recover(token, joiner)
 		harness.AwaitKeyCount(t, joiner, 1, "late")
-		relaunchOver(moment, founder, joiner)
+		harness.Recover(token, founder, joiner)
 		harness.AwaitKeyCount(t, joiner, 1, "early")
 	})
 }
 
-// TestRecoverBesideRunningNode loses a majority twice, and never stops the survivor.
-func TestRecoverBesideRunningNode(t *testing.T) {
+func TestMajorityIsLostTwice(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		c := nodetest.NewCluster(t, "", ports.Cluster, 3, "--self-heal")
 		c.Start()
 		survivor := c.Nodes[2]
-		recoverSurvivor := func() (string, error) {
-			return harness.Run("recover", "--self-heal", "--data-dir", survivor.Dir, "--lose-what-was-not-copied",
-				survivor.RaftField("cluster"))
-		}
-		if out, err := recoverSurvivor(); err == nil || !strings.Contains(out, "the running node keeps") {
-			t.Fatalf("recover beside a leader: %v\n%s", err, out)
-		}
 		for round := range 2 {
 			key := fmt.Sprint("key", round)
 			survivor.MustDo("SET", key, "1")
 			nodetest.Eventually(t, "all vote", func() bool {
 				return !strings.Contains(fmt.Sprint(survivor.MustDo("RAFT", "NODES")), "learner")
 			})
-			relaunchEmpty(t, "", c.Nodes[:2]...)
-			if out, err := recoverSurvivor(); err != nil {
-				t.Fatalf("round %d: %v\n%s", round, err, out)
-			}
+			launchWaiting(t, c.Nodes[:2]...)
+			harness.Recover(harness.Token(t, survivor, keeps(survivor)+".*Recommended.*Stop all"), c.Nodes...)
 			for _, p := range c.Nodes {
 				harness.AwaitKeyCount(t, p, 1, key)
 			}
@@ -205,20 +208,17 @@ func TestRecoverAfterUnansweredClaims(t *testing.T) {
 		c.SeedKey(t)
 		survivor := c[2]
 		survivor.AwaitValue("key", "value")
-		confirmation := "--lose-what-was-not-copied=" + survivor.RaftField("cluster")
 		for _, p := range c[:2] {
 			p.DropVolume()
 			storePendingIncarnation(t, p.Dir)
 		}
 		nodetest.Eventually(t, "the survivor has no leader", func() bool { return survivor.RaftField("leader") == "0" })
-		if out, err := harness.Run("recover", "--data-dir", c[0].Dir, confirmation); err == nil {
-			t.Fatalf("recover has accepted a directory without data:\n%s", out)
-		}
 		for _, p := range c[:2] {
 			p.Launch()
 			awaitInLog(t, p.Process, "has no leader")
 		}
-		harness.MustRun(t, "recover", "--self-heal", "--data-dir", survivor.Dir, confirmation)
+		token := harness.Token(t, c[0].Process, keeps(survivor.Process)+".*Recommended")
+		harness.Recover(token, c[0].Process, c[1].Process, survivor.Process)
 		for _, p := range c {
 			harness.AwaitKeyCount(t, p.Process, 1, "key")
 		}

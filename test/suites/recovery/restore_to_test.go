@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -16,48 +15,13 @@ import (
 	"redoubt/test/ports"
 )
 
-// relaunchEmpty kills the nodes, and starts them on empty directories with a moment to restore, which may be "".
-func relaunchEmpty(t *testing.T, moment string, nodes ...*nodetest.Process) {
+// awaitReason waits until a node logs a text, and checks that its directory is still empty.
+func awaitReason(t *testing.T, p *nodetest.Process, text string) {
 	t.Helper()
-	for _, p := range nodes {
-		p.Kill()
-	}
-	for _, p := range nodes {
-		p.DropVolume()
-		p.Env = append(p.Env, "REDOUBT_RESTORE_TO="+moment)
-		p.Launch()
-	}
-}
-
-// awaitReason waits until a node logs a pattern, checks that its directory is still empty, and returns the last group.
-func awaitReason(t *testing.T, p *nodetest.Process, pattern string) string {
-	t.Helper()
-	var groups []string
-	nodetest.Eventually(t, "the node logs "+pattern, func() bool {
-		groups = regexp.MustCompile(pattern).FindStringSubmatch(p.LastOutput())
-		return groups != nil
-	})
+	awaitInLog(t, p, text)
 	if files, _ := os.ReadDir(p.Dir); len(files) > 0 {
 		t.Fatalf("the waiting node has written %v", files)
 	}
-	return groups[len(groups)-1]
-}
-
-// TestUnusedMomentIsSpent: the disks have returned after the moment was set, and are lost much later.
-func TestUnusedMomentIsSpent(t *testing.T) {
-	scenario.Run(t, func(t *testing.T) {
-		const moment = "2200-01-01T00:00:00Z"
-		archive := t.TempDir()
-		p := harness.NewNode(t, 1, "--archive", archive).Process
-		p.Start()
-		harness.SetArchived(t, p, "first")
-		p.Kill()
-		p.Env = append(p.Env, "REDOUBT_RESTORE_TO="+moment)
-		p.Start()
-		harness.SetArchived(t, p, "second")
-		relaunchEmpty(t, moment, p)
-		awaitReason(t, p, "is spent")
-	})
 }
 
 func newHealingNode(t *testing.T, archive string, flags ...string) *nodetest.Process {
@@ -73,12 +37,13 @@ func TestIdleClusterKeepsItsLine(t *testing.T) {
 		original := newHealingNode(t, archive)
 		original.Start()
 		harness.SetArchived(t, original, "first")
-		_, early := harness.AwaitFound(t, archive, "--key", "first")
+		early := passMoment()
 		harness.SetArchived(t, original, "second")
 
 		empty := newHealingNode(t, archive)
-		relaunchEmpty(t, early, empty)
-		awaitReason(t, empty, "still answers")
+		launchWaiting(t, empty)
+		rewind(t, early, empty)
+		awaitReason(t, empty, harness.RaftAddr(original)+" has yet to restart")
 		empty.Kill()
 		copied := newHealingNode(t, archive)
 		harness.MustRun(t, "restore", "--from", archive, "--data-dir", copied.Dir)
@@ -92,10 +57,9 @@ func TestIdleClusterKeepsItsLine(t *testing.T) {
 		harness.SetArchived(t, copied, "third")
 		copied.Kill()
 
-		empty.Launch() // a moment of the first line supersedes the second line
+		rewind(t, early, empty) // a moment of the first line supersedes the second line
 		harness.AwaitKeyCount(t, empty, 1, "first", "second", "third")
-		relaunchEmpty(t, "2200-01-01T00:00:00Z", empty)
-		awaitReason(t, empty, "checking that no cluster writes")
+		harness.SetArchived(t, empty, "fourth")
 	})
 }
 
@@ -111,7 +75,7 @@ func TestArchiveOutlivesAllIncarnations(t *testing.T) {
 		harness.SetArchived(t, c.Leader(), "first")
 		for _, p := range c.Nodes {
 			p.Env = append(p.Env, "REDOUBT_ARCHIVE=")
-			relaunchEmpty(t, "", p)
+			launchEmpty(p)
 			harness.AwaitKeyCount(t, p, 1, "first")
 			nodetest.Eventually(t, "the node votes", func() bool {
 				return !strings.Contains(fmt.Sprint(p.MustDo("RAFT", "NODES")), "learner")

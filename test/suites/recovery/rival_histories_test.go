@@ -80,7 +80,7 @@ func TestHeldChildDoesNotOutvoteNewerParent(t *testing.T) {
 		nodetest.Eventually(t, "the parent has no leader", func() bool { return c[2].RaftField("leader") == "0" })
 		c[0].Start()
 		expectHeld(c[0], awaitsFounders)
-		relaunchEmpty(t, "", c[1].Process)
+		launchEmpty(c[1].Process)
 		awaitReason(t, c[1].Process, "two clusters")
 	})
 }
@@ -116,7 +116,7 @@ func TestLoneLearnerYieldsToRecovery(t *testing.T) {
 			return c[0].RaftField("role") == "learner"
 		})
 		parent := c[2].RaftField("cluster")
-		relaunchEmpty(t, "", c[1].Process)
+		launchEmpty(c[1].Process)
 		nodetest.Eventually(t, "node 3 has no leader", func() bool { return c[2].RaftField("leader") == "0" })
 		harness.MustRun(t, "recover", "--self-heal", "--data-dir", c[2].Dir, "--lose-what-was-not-copied", parent)
 		expectRestored(t, c[1:], "saved")

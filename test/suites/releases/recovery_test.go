@@ -75,26 +75,3 @@ func TestTokenRewindsReleasedCluster(t *testing.T) {
 		harness.SetArchived(t, all[0], "after")
 	})
 }
-
-// The first founder restores, and needs the holdings of the upgraded nodes for that.
-func TestReleaseRewindsAmongUpgradedNodes(t *testing.T) {
-	t.Parallel()
-	firstrelease.EachSince(t, gate.Epochs, testReleaseRewindsAmongUpgradedNodes)
-}
-
-func testReleaseRewindsAmongUpgradedNodes(t *testing.T, r firstrelease.Release) {
-	c, _ := startRelease(t, r, "--archive", t.TempDir(), "--self-heal")
-	before := makeMistake(t, c.Leader(t))
-	for _, p := range c {
-		p.Kill()
-		p.Args = append(p.Args, "--overwrite-to", before)
-	}
-	c[1].Program = harness.Binary
-	c[2].Program = harness.Binary
-	for _, p := range c {
-		p.Launch()
-	}
-	for _, p := range c {
-		p.AwaitValue("key", "value")
-	}
-}

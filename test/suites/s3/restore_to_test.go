@@ -3,7 +3,6 @@ package s3_test
 import (
 	"fmt"
 	"net/http"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -17,31 +16,35 @@ const (
 	identity  = "AGE-SECRET-KEY-1QANWAYH3LFCDWQDVP8Q7Q79RR30PNDTDM2T5YSRLM04SRN38D0DSNZQ9YU"
 )
 
-const namedMoment = `was last written at (\d\S+Z)`
-
-// relaunchEmpty kills the nodes, and starts them on empty directories with a moment to restore, which may be "".
-func relaunchEmpty(moment string, nodes ...*nodetest.Process) {
+// relaunchEmpty kills the nodes, and starts them on empty directories with a recovery token, which may be "".
+func relaunchEmpty(token string, nodes ...*nodetest.Process) {
 	for _, n := range nodes {
 		n.Kill()
 	}
 	for _, n := range nodes {
-		if err := os.RemoveAll(n.Dir); err != nil {
-			n.T.Fatal(err)
-		}
-		n.Env = append(n.Env, "REDOUBT_RESTORE_TO="+moment)
+		n.DropVolume()
+		n.Env = append(n.Env, "REDOUBT_RECOVERY="+token)
 		n.Launch()
 	}
 }
 
-// awaitLogged returns the last group of a pattern, once the node has logged the pattern.
-func awaitLogged(n *nodetest.Process, pattern string) string {
+func awaitLogged(n *nodetest.Process, text string) {
 	n.T.Helper()
-	var groups []string
-	nodetest.Eventually(n.T, "the node logs "+pattern, func() bool {
-		groups = regexp.MustCompile(pattern).FindStringSubmatch(n.LastOutput())
-		return groups != nil
-	})
-	return groups[len(groups)-1]
+	nodetest.Eventually(n.T, "the node logs "+text, func() bool { return strings.Contains(n.LastOutput(), text) })
+}
+
+// planRestore returns the token that restores the archive on nodes that wait without data.
+func (s *site) planRestore(nodes []*nodetest.Process) string {
+	s.t.Helper()
+	for _, n := range nodes {
+		awaitLogged(n, "waiting to start")
+	}
+	out, err := s.run(append([]string{"recover", "--plan"}, nodes[0].Args...)...)
+	row := regexp.MustCompile(`(?s)A  Keep timeline.*?--recovery (\S+)`).FindStringSubmatch(out)
+	if row == nil {
+		s.t.Fatalf("the plan: %v\n%s", err, out)
+	}
+	return row[1]
 }
 
 func readOnly(_ int, w http.ResponseWriter, r *http.Request, storage http.Handler) {
@@ -52,9 +55,9 @@ func readOnly(_ int, w http.ResponseWriter, r *http.Request, storage http.Handle
 	storage.ServeHTTP(w, r)
 }
 
-// TestFoundersRestoreMomentOnce gives the moment to one founder after the other. The founder that has restored the
-// encrypted archive loses its volume before the new line begins. The moment stays set until all volumes are lost again.
-func TestFoundersRestoreMomentOnce(t *testing.T) {
+// TestFoundersRestoreOnce gives the token to one founder after the other. The founder that has restored the encrypted
+// archive loses its volume before the new line begins. The token stays set until all volumes are lost again.
+func TestFoundersRestoreOnce(t *testing.T) {
 	s := newSite(t)
 	key := identityFile(t)
 	nodes := s.cluster("--self-heal", "--installation=own", "--archive-recipient", recipient, "--restore-identity", key)
@@ -62,12 +65,13 @@ func TestFoundersRestoreMomentOnce(t *testing.T) {
 	mustWrite(nodes[0], "SET", "first", "1")
 	awaitArchived(nodes...)
 	relaunchEmpty("", nodes...)
-	moment := awaitLogged(nodes[2], namedMoment)
+	token := s.planRestore(nodes)
 
 	s.set(readOnly)
-	relaunchEmpty(moment, nodes[:2]...)
-	awaitLogged(nodes[0], "was started with a different")
-	relaunchEmpty(moment, nodes[2])
+	nodes[2].Kill()
+	relaunchEmpty(token, nodes[:2]...)
+	awaitLogged(nodes[0], "has yet to start with the same")
+	relaunchEmpty(token, nodes[2])
 	for _, n := range nodes {
 		nodetest.Eventually(t, "all founders vote, and await the base", func() bool {
 			members, err := n.Do("RAFT", "NODES")
@@ -75,7 +79,7 @@ func TestFoundersRestoreMomentOnce(t *testing.T) {
 				strings.Contains(n.RaftField("restore_awaits"), "base")
 		})
 	}
-	relaunchEmpty(moment, nodes[0])
+	relaunchEmpty(token, nodes[0])
 	s.set(nil)
 	mustWrite(nodes[0], "SET", "second", "1")
 	if got := nodes[0].MustDo("EXISTS", "first", "second"); got != 2 {
@@ -83,8 +87,6 @@ func TestFoundersRestoreMomentOnce(t *testing.T) {
 	}
 	awaitArchived(nodes...)
 
-	relaunchEmpty(moment, nodes...)
-	if next := awaitLogged(nodes[0], namedMoment+".*is spent"); next <= moment {
-		t.Errorf("after the restore of %s, the founders name %s", moment, next)
-	}
+	relaunchEmpty(token, nodes...)
+	awaitLogged(nodes[0], "the token does not give up")
 }

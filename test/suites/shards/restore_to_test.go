@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"redoubt/internal/node/datadir"
+	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
@@ -36,30 +36,16 @@ func loseArchived(t *testing.T, nodes ...*nodetest.Process) {
 	}
 }
 
-// launchWaiting starts a node, and returns the last group of a pattern once the node has logged it.
-func launchWaiting(t *testing.T, p *nodetest.Process, pattern string) string {
+// launchWaiting starts a node, and returns once it has logged a text.
+func launchWaiting(t *testing.T, p *nodetest.Process, text string) {
 	t.Helper()
 	p.Launch()
-	return awaitLogged(t, p, pattern)
+	awaitLogged(t, p, text)
 }
 
-func awaitLogged(t *testing.T, p *nodetest.Process, pattern string) string {
+func awaitLogged(t *testing.T, p *nodetest.Process, text string) {
 	t.Helper()
-	var groups []string
-	nodetest.Eventually(t, "the node logs "+pattern, func() bool {
-		groups = regexp.MustCompile(pattern).FindStringSubmatch(p.LastOutput())
-		return groups != nil
-	})
-	return groups[len(groups)-1]
-}
-
-// restoreTo restarts nodes with a moment.
-func restoreTo(moment string, nodes ...*nodetest.Process) {
-	for _, p := range nodes {
-		p.Kill()
-		p.Env = append(p.Env, "REDOUBT_RESTORE_TO="+moment)
-		p.Launch()
-	}
+	nodetest.Eventually(t, "the node logs "+text, func() bool { return strings.Contains(p.LastOutput(), text) })
 }
 
 func awaitRepaired(t *testing.T, nodes ...*nodetest.Process) {
@@ -73,53 +59,34 @@ func awaitRepaired(t *testing.T, nodes ...*nodetest.Process) {
 	}
 }
 
-const namedMoment = `last written at (\d\S+Z)`
+// bothShards matches a row that restores the archives of two shards.
+const bothShards = "timeline .* of shard 1.*timeline .* of shard 2"
 
-func TestLostShardRestoresItself(t *testing.T) { scenario.Run(t, testLostShardRestoresItself) }
-
-func testLostShardRestoresItself(t *testing.T) {
-	c := startFilled(t, "--self-heal", "--archive", t.TempDir())
-	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
-	loseArchived(t, second)
-	restoreTo(launchWaiting(t, second, "shard-2 .*"+namedMoment), second)
-	awaitLogged(t, second, "the restored cluster serves keys")
-	if !datadir.IdentityIn(second.Dir).Parent.Partial {
-		t.Error("a shard that was restored beside a running one may repair the cluster unasked")
-	}
-	wantRepair(t, second, "")
-	wantKeys(t, []*nodetest.Process{home, second})
+// passMoment returns a moment between the writes before the call and those after it.
+func passMoment() string {
+	time.Sleep(50 * time.Millisecond)
+	defer time.Sleep(50 * time.Millisecond)
+	return time.Now().Format(time.RFC3339Nano)
 }
 
-func TestAllShardsRestoreThemselves(t *testing.T) { scenario.Run(t, testAllShardsRestoreThemselves) }
-
-func testAllShardsRestoreThemselves(t *testing.T) {
-	c := startFilled(t, "--self-heal", "--archive", t.TempDir())
-	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
-	loseArchived(t, home, second)
-	launchWaiting(t, second, "the home shard has not said")
-	restoreTo(launchWaiting(t, home, namedMoment), home, second)
-	awaitRepaired(t, home, second)
-	wantKeys(t, []*nodetest.Process{home, second})
-}
-
-func TestAllShardsRestoreOverData(t *testing.T) { scenario.Run(t, testAllShardsRestoreOverData) }
-
-func testAllShardsRestoreOverData(t *testing.T) {
-	c := startFilled(t, "--self-heal", "--restore-over", "--archive", t.TempDir())
-	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
-	awaitAllShipped(t, home)
-	awaitAllShipped(t, second)
-	moment := time.Now().Add(50 * time.Millisecond)
-	time.Sleep(time.Until(moment) + 50*time.Millisecond)
-	home.MustDo("FLUSHALL")
-	second.MustDo("FLUSHALL")
-	awaitAllShipped(t, home)
-	awaitAllShipped(t, second)
-	restoreTo(moment.Format(time.RFC3339Nano), home)
-	awaitLogged(t, home, "shard 2 still runs")
-	restoreTo(moment.Format(time.RFC3339Nano), second)
-	awaitRepaired(t, home, second)
-	wantKeys(t, []*nodetest.Process{home, second})
+func TestAllShardsRewindTogether(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c := startFilled(t, "--self-heal", "--archive", t.TempDir())
+		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+		awaitAllShipped(t, home)
+		awaitAllShipped(t, second)
+		moment := passMoment()
+		home.MustDo("FLUSHALL")
+		second.MustDo("FLUSHALL")
+		awaitAllShipped(t, home)
+		awaitAllShipped(t, second)
+		token := harness.Token(t, home, bothShards, "--at", moment)
+		harness.Recover(token, home)
+		awaitLogged(t, home, "shard 2 is not ready")
+		harness.Recover(token, second)
+		awaitRepaired(t, home, second)
+		wantKeys(t, []*nodetest.Process{home, second})
+	})
 }
 
 // A member that was added with --join has no --shard-of to tell it that it is not on the home shard.
@@ -139,12 +106,7 @@ func TestRewindWithJoinedMember(t *testing.T) {
 		awaitAllShipped(t, second)
 		before := second.RaftField("cluster")
 		all := []*nodetest.Process{home, second, learner}
-		setting := "REDOUBT_OVERWRITE_TO=" + time.Now().Format(time.RFC3339Nano)
-		for _, p := range all {
-			p.Kill()
-			p.Env = append(p.Env, setting)
-		}
-		restoreTo("", all...)
+		harness.Recover(harness.Token(t, home, bothShards, "--at", passMoment()), all...)
 		awaitRepaired(t, home, second)
 		wantKeys(t, all[:2])
 		if second.RaftField("cluster") == before {
@@ -154,20 +116,14 @@ func TestRewindWithJoinedMember(t *testing.T) {
 	})
 }
 
-// The home waits for the writes of another shard. Later that shard is lost, while --overwrite-to is still set.
-func TestShardsOverwriteTogetherAndOnce(t *testing.T) {
+// The second shard has a write that its archive lacks. Later that shard is lost, while the token is still set.
+func TestShardsRewindOnce(t *testing.T) {
 	tier.E2E(t)
 	scenario.Run(t, func(t *testing.T) {
 		archive := filepath.Join(t.TempDir(), "archive")
 		c := startFilled(t, "--self-heal", "--archive", archive)
 		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
 		both := []*nodetest.Process{home, second}
-		relaunch := func(setting string) {
-			for _, p := range both {
-				p.Env = append(p.Env, setting)
-			}
-			restoreTo("", both...)
-		}
 		awaitAllShipped(t, home)
 		awaitAllShipped(t, second)
 		if err := os.Rename(archive, archive+".away"); err != nil {
@@ -178,14 +134,14 @@ func TestShardsOverwriteTogetherAndOnce(t *testing.T) {
 		if err := os.Rename(archive+".away", archive); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(50 * time.Millisecond)
-		relaunch("REDOUBT_OVERWRITE_TO=" + time.Now().Format(time.RFC3339Nano))
-		relaunch("REDOUBT_RESTORE_WITHOUT=" + awaitLogged(t, home, `--restore-without (\S+Z)`))
+		namesWrite := bothShards + ".*Gives up the (possibly acknowledged )?writes after"
+		harness.Recover(harness.Token(t, second, namesWrite, "--at", passMoment()), both...)
 		awaitRepaired(t, both...)
 
 		cluster := home.RaftField("cluster")
 		loseArchived(t, second)
-		restoreTo(launchWaiting(t, second, "shard-2 .*"+namedMoment), both...)
+		launchWaiting(t, second, "recover --plan")
+		harness.Recover(harness.Token(t, home, "of shard 2.*SHARD REPAIR"), both...)
 		awaitLogged(t, second, "the restored cluster serves keys")
 		wantRepair(t, second, "")
 		wantKeys(t, both)

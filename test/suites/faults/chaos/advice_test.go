@@ -34,8 +34,8 @@ func parseTime(text string) time.Time {
 	return t
 }
 
-func (d *disaster) redoubt(args ...string) (string, error) {
-	return nodetest.Invocation{Args: args, Env: []string{"REDOUBT_PASSWORD=" + d.plan.password}}.CombinedOutput()
+func (c *cluster) redoubt(args ...string) (string, error) {
+	return nodetest.Invocation{Args: args, Env: []string{"REDOUBT_PASSWORD=" + c.plan.password}}.CombinedOutput()
 }
 
 func (d *disaster) status(n *node) string {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/history"
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 )
@@ -227,7 +228,6 @@ func (c *cluster) checkArchive(want content) {
 	for _, n := range c.nodes() {
 		n.kill()
 	}
-	moment := time.Now().Add(2 * time.Hour).Format(time.RFC3339) // later than any skewed clock
 	for _, g := range c.groups {
 		location := archiveIn(c.dir)
 		if g != c.home() {
@@ -246,9 +246,16 @@ func (c *cluster) checkArchive(want content) {
 			n.DropVolume()
 			n.learner = false
 			n.incarnation = ""
-			n.flags = append(n.flags, "--restore-to", moment)
 			c.launch(n)
 		}
+	}
+	token := c.planRestore()
+	for _, n := range c.nodes() {
+		n.kill()
+	}
+	for _, n := range c.nodes() {
+		n.flags = append(n.flags, "--recovery", token)
+		c.launch(n)
 	}
 	if c.oneIn(3) {
 		time.Sleep(c.upTo(2 * time.Second))
@@ -259,6 +266,31 @@ func (c *cluster) checkArchive(want content) {
 	c.settle()
 	c.await(func() error { return pick(c.dice, c.nodes()...).compare(want) })
 	c.must(c.clients.CheckRestored(c.home().leader().Addr))
+}
+
+// planRestore waits until the first row of the plan restores the archive on all nodes, and returns its token.
+func (c *cluster) planRestore() (token string) {
+	c.await(func() error {
+		out, err := c.redoubt(slices.Concat([]string{"recover", "--plan"}, pick(c.dice, c.nodes()...).flags)...)
+		row := planRow.FindStringSubmatch(out)
+		if row == nil {
+			return fmt.Errorf("the plan has no row: %v\n%s", err, out)
+		}
+		token = row[1]
+		choice, err := history.ParseToken(token)
+		c.must(err)
+		for _, n := range c.nodes() {
+			restores := func(s history.Step) bool {
+				return s.Source.Kind == history.FromArchive && slices.Contains(s.Members, n.raftAddr)
+			}
+			if !slices.ContainsFunc(choice.Steps, restores) {
+				return fmt.Errorf("the plan does not restore the archive on %v:\n%s", n, out)
+			}
+		}
+		c.logf("plan:\n%s", out)
+		return nil
+	})
+	return token
 }
 
 // checkStop checks that all nodes stop gracefully and in time.
