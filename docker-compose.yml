@@ -17,6 +17,11 @@ x-node: &node
     # These repeat the defaults of the image, which a variable without a value would erase.
     REDOUBT_LISTEN: "${REDOUBT_LISTEN-0.0.0.0:6379}"
     REDOUBT_PROTECTED_MODE: "${REDOUBT_PROTECTED_MODE:-no}"
+    # These are not settings. They are passed on so that a node refuses them, and names their replacement.
+    REDOUBT_OVERWRITE_TO:
+    REDOUBT_RESTORE_OVER:
+    REDOUBT_RESTORE_TO:
+    REDOUBT_RESTORE_WITHOUT:
     # These are passed on only if they are set.
     AWS_ACCESS_KEY_ID:
     AWS_ENDPOINT_URL:
@@ -103,7 +108,6 @@ x-node: &node
     REDOUBT_MAX_CLUSTER_VERSION:
     REDOUBT_MAX_STALENESS:
     REDOUBT_MIN_FREE_DISK:
-    REDOUBT_OVERWRITE_TO:
     REDOUBT_PEER_TLS:
     REDOUBT_PEER_TLS_CA_CERT_FILE:
     REDOUBT_PEER_TLS_CERT_FILE:
@@ -117,9 +121,6 @@ x-node: &node
     REDOUBT_REQUIREPASS:
     REDOUBT_RESET_PASSWORD:
     REDOUBT_RESTORE_IDENTITY:
-    REDOUBT_RESTORE_OVER:
-    REDOUBT_RESTORE_TO:
-    REDOUBT_RESTORE_WITHOUT:
     REDOUBT_S3_ENDPOINT:
     REDOUBT_S3_REGION:
     REDOUBT_SCHEDULING:

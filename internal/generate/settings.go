@@ -71,18 +71,20 @@ func exampleConfig(string) (string, error) {
 	return text, nil
 }
 
-// composeFile passes on the variable of each setting to which the file gives no value of its own.
+// composeFile passes on the variable of each setting that the handwritten part of the file lacks.
 func composeFile(old string) (string, error) {
+	const marker = "    # So are these, which \"make generate\" lists.\n"
+	handwritten, _, _ := strings.Cut(old, marker)
 	var lines []string
 	for _, group := range settings.Groups() {
 		for _, s := range group.Settings {
-			if key := "    " + s.Envs()[0] + ":"; !s.PerNode && !strings.Contains(old, "\n"+key+" ") {
+			if key := "    " + s.Envs()[0] + ":"; !s.PerNode && !strings.Contains(handwritten, "\n"+key) {
 				lines = append(lines, key+"\n")
 			}
 		}
 	}
 	slices.Sort(lines)
-	return replaceBetween(old, "    # So are these, which \"make generate\" lists.\n", "\n#", strings.Join(lines, ""))
+	return replaceBetween(old, marker, "\n#", strings.Join(lines, ""))
 }
 
 func configRows(string) (string, error) {

@@ -94,10 +94,6 @@ archive:
   keep: "" # as --archive-keep, such as 30d; default: 7d
   maxBytes: "" # as --archive-max-bytes, such as 500gb; default: no limit
   recipient: "" # the public age key that encrypts the archive
-  restoreTo: "" # a time such as 2026-12-24T18:00:00Z, which the pods restore if all their volumes are empty; it may stay set
-  overwriteTo: "" # like restoreTo, but pods with data restore it too, and set their data aside; it may stay set
-  restoreWithout: "" # the writes that a restore may give up, as the waiting pods name them; it may stay set
-  restoreOver: false # deprecated: while it is set, every new restoreTo acts as overwriteTo
   identitySecret: "" # to plan and restore from encrypted data: a Secret whose key "identity" has the private age key
 
 # Each Secret has the keys tls.crt, tls.key and ca.crt, as cert-manager writes them. Nodes reload renewed certificates.

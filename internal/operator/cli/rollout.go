@@ -25,7 +25,7 @@ type rolloutCmd struct {
 	Prepare rolloutPrepareCmd `cmd:"" help:"Run before the pods change: wait until a pod is safe to stop, drain surplus shards and demote surplus pods."`
 	Finish  rolloutFinishCmd  `cmd:"" help:"Run after the pods change: remove stopped members and wait for new ones."`
 	Apply   rolloutApplyCmd   `cmd:"" help:"Run prepare and finish in one step while all old and new nodes are up. With --compose, also stop surplus nodes."`
-	Restore rolloutRestoreCmd `cmd:"" help:"Run before prepare: delete the StatefulSets whose pods must restart to carry out --recovery or --restore-to."`
+	Restore rolloutRestoreCmd `cmd:"" help:"Run before prepare: delete the StatefulSets whose pods must restart to carry out --recovery."`
 	Check   rolloutCheckCmd   `cmd:"" help:"Exit 0 if all pods are healthy voters, writes commit and archiving works."`
 }
 
@@ -176,19 +176,16 @@ func (c *rolloutCheckCmd) Run(node *settings.Node) error {
 	return c.run(node, (*rollout.Rollout).Check)
 }
 
-// rolloutRestoreCmd stops the pods that have to carry out a recovery token, or to restore the archive.
+// rolloutRestoreCmd stops the pods that have to carry out a recovery token.
 type rolloutRestoreCmd struct {
 	rolloutFlags
-	Refuse     bool   `env:"-" help:"Fail without changing anything if a restore is pending."`
+	Refuse     bool   `env:"-" help:"Fail without changing anything if a recovery is pending."`
 	AccountDir string `help:"Directory of the pod's service account." default:"/var/run/secrets/kubernetes.io/serviceaccount"`
 
 	UnorderedHooks bool `hidden:"" help:"The hooks were applied as ordinary objects."`
 }
 
-func (*rolloutRestoreCmd) uses() []string {
-	return connectSettings(storeSettings("recovery", "archive", "restore-to", "overwrite-to", "restore-over",
-		"restore-identity", "installation")...)
-}
+func (*rolloutRestoreCmd) uses() []string { return connectSettings("recovery") }
 
 // Run is called by kong.
 func (c *rolloutRestoreCmd) Run(node *settings.Node) error {
@@ -200,18 +197,9 @@ func (c *rolloutRestoreCmd) Run(node *settings.Node) error {
 	if err := checkNodeArgs(node.Env, c.NodeArgs); err != nil {
 		return err
 	}
-	cfg, err := node.NodeConfig()
-	if err != nil {
-		return err
-	}
-	want, err := rollout.NewRestoreRequest(cfg)
-	if err != nil {
-		return err
-	}
-	want.Refuse = c.Refuse
 	api, err := kube.InPod(c.AccountDir, c.Timeout)
 	if err != nil {
 		return err
 	}
-	return c.run(node, func(r *rollout.Rollout, ctx context.Context) error { return r.Restore(ctx, api, want) })
+	return c.run(node, func(r *rollout.Rollout, ctx context.Context) error { return r.Restore(ctx, api, c.Refuse) })
 }

@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/inquiry"
-	"redoubt/internal/node/lineage"
 	"redoubt/internal/operator/kube"
 )
 
@@ -154,55 +152,6 @@ func (r *Rollout) survey(ctx context.Context) (c census) {
 		return fmt.Errorf("no answer from %s", strings.Join(missing, ", "))
 	})
 	return c
-}
-
-// recover deletes the StatefulSets that must restart with a pending token. It reports whether the token is pending, and
-// so overrides the restore times.
-func (r *Rollout) recover(ctx context.Context, api *kube.Client, want RestoreRequest) (isPending bool, _ error) {
-	c := r.survey(ctx)
-	switch ignored := r.checkToken(); {
-	case c.hasCarriedOut(*r.Choice):
-		r.logf("nothing is recovered: the token has been carried out")
-		return false, nil
-	case ignored != nil:
-		r.logf("the token is ignored: %v", ignored)
-		return false, nil
-	case !r.isDue(c):
-		r.logf("nothing is recovered: the token concerns no pod that answers")
-		return false, r.awaitEndingSets(ctx, api)
-	case want.Refuse:
-		r.logf(pendingRollback)
-		return true, errors.New("nothing was changed: this revision would carry out its recovery token. " +
-			"Only helm upgrade recovers")
-	case slices.ContainsFunc(r.Choice.Steps, c.hasResumed):
-		return true, errors.New("nothing was changed: the cluster has resumed service since the plan, so the token " +
-			"is stale. Unset it, or run `redoubt recover --plan` again")
-	case r.rewindsOthers(ctx, c, want.Archive):
-		return true, errors.New("nothing was changed: the pods that the token does not name would wait to restore " +
-			"over their data. Unset archive.overwriteTo and archive.restoreOver")
-	}
-	sets, err := r.setsToRecover(ctx, api, c)
-	if err != nil {
-		return true, fmt.Errorf("nothing was changed: %w", err)
-	}
-	if err := r.deleteSets(ctx, api, sets); err != nil {
-		return true, fmt.Errorf("%w. The volumes are untouched: repeat the upgrade to recover, "+
-			"or upgrade without the token to resume", err)
-	}
-	if len(sets) > 0 {
-		r.logf("done: the pods of %s have stopped, and recover at their next start", strings.Join(sets, ", "))
-	}
-	return true, nil
-}
-
-// rewindsOthers reports whether an overwriting restore time would take effect on nodes that no step names.
-func (r *Rollout) rewindsOthers(ctx context.Context, c census, want lineage.Config) bool {
-	isUnnamed := func(a inquiry.Answer) bool { return a.Data().Cluster != 0 && r.Choice.StepFor(a.Data()) == nil }
-	if !want.Over || !c.has(isUnnamed) {
-		return false
-	}
-	plan, _ := lineage.Preflight(ctx, want) // the nodes would also wait for a time that cannot be restored
-	return plan.Over && !plan.Spent
 }
 
 // awaitEndingSets completes the deletions of an interrupted upgrade. Helm would update such a set, and then lose it.

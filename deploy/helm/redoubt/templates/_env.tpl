@@ -79,7 +79,6 @@
 {{- with and (not .Values.hooks.enabled) .Values.recovery }} {{- /* a hook restarts only the shards that it names */}}
 - {name: REDOUBT_RECOVERY, value: {{ quote . }}}
 {{- end }}
-{{- include "redoubt.overwriteEnv" . }}
 {{- end }}
 
 {{/* The settings of a hook, which may run before the Secret and the ConfigMap of its revision exist. */}}
@@ -92,30 +91,12 @@
 - name: REDOUBT_CLUSTER_SECRET
   valueFrom: {secretKeyRef: {name: {{ include "redoubt.clusterSecret" $ | quote }}, key: {{ quote . }}, optional: true}}
 {{- end }}
-{{- if .Archive }}
+{{- if eq .Step "restore" }}
 - name: REDOUBT_UNORDERED_HOOKS
   valueFrom: {configMapKeyRef: {name: {{ include "redoubt.name" . }}-unordered, key: unordered, optional: true}}
 {{- end }}
-{{- if not .Values.archive.restoreOver }}
-{{- with .Values.archive.restoreTo }}
-- {name: REDOUBT_RESTORE_TO, value: {{ quote . }}}
-{{- end }}
-{{- end }}
 {{- with .Values.recovery }}
 - {name: REDOUBT_RECOVERY, value: {{ quote . }}}
-{{- end }}
-{{- include "redoubt.overwriteEnv" . }}
-{{- end }}
-
-{{/* The settings with which a starting node restores over its data. They never expire, so they belong in the pod
-template: in the ConfigMap, they would wait unseen for the next restart if no hook ran. */}}
-{{- define "redoubt.overwriteEnv" -}}
-{{- with .Values.archive.overwriteTo }}
-- {name: REDOUBT_OVERWRITE_TO, value: {{ quote . }}}
-{{- end }}
-{{- if .Values.archive.restoreOver }}
-- {name: REDOUBT_RESTORE_TO, value: {{ quote .Values.archive.restoreTo }}}
-- {name: REDOUBT_RESTORE_OVER, value: "true"}
 {{- end }}
 {{- end }}
 
@@ -154,10 +135,10 @@ template: in the ConfigMap, they would wait unseen for the next restart if no ho
 - {name: REDOUBT_{{ $name }}, value: {{ quote . }}}
 {{- end }}
 {{- end }}
-{{- if and $.Archive .identitySecret }}
+{{- if and $.IsNode .identitySecret }}
 - {name: REDOUBT_RESTORE_IDENTITY, value: /restore/identity}
 {{- end }}
-{{- with $secret := and $.Archive .existingSecret }}
+{{- with $secret := and $.IsNode .existingSecret }}
 {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
 - name: {{ . }}
   valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ . }}}}

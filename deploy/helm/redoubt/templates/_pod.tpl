@@ -45,7 +45,7 @@ livenessProbe: # ignores corruption, which a restart does not repair
   terminationGracePeriodSeconds: 30
 {{- end }}
 
-{{/* The volumes that nodes and hooks share. Only pods with .Archive get those that reading the archive may need. */}}
+{{/* The volumes that nodes and hooks share. Only nodes get the extra ones, and those for the archive. */}}
 {{- define "redoubt.volumes" -}}
 {{- range $use, $tls := .Values.tls }}
 {{- with $tls.existingSecret }}
@@ -60,16 +60,16 @@ livenessProbe: # ignores corruption, which a restart does not repair
 {{- if $needsTmp }} {{- /* backups are verified in /tmp, which belongs to the image's user */}}
 - {name: redoubt-tmp, emptyDir: {}}
 {{- end }}
-{{- range .Values.extraVolumes }} {{- /* a claim may be attached to a node's machine */}}
-{{- if and $.Archive (not (and (get $ "Step") (hasKey . "persistentVolumeClaim"))) }}
+{{- if .IsNode }}
+{{- range .Values.extraVolumes }}
 - {{ toJson . }}
 {{- end }}
-{{- end }}
-{{- with and .Archive .Values.archive.existingClaim }}
+{{- with .Values.archive.existingClaim }}
 - {name: archive, persistentVolumeClaim: {claimName: {{ quote . }}}}
 {{- end }}
-{{- with and .Archive .Values.archive.identitySecret }}
+{{- with .Values.archive.identitySecret }}
 - {name: identity, secret: {secretName: {{ quote . }}}}
+{{- end }}
 {{- end }}
 {{- end }}
 
@@ -88,7 +88,7 @@ livenessProbe: # ignores corruption, which a restart does not repair
 {{- end }}
 {{- end }}
 {{- range .Values.extraVolumeMounts }}
-{{- if or (not (get $ "Step")) (has .name $volumes) }}
+{{- if or $.IsNode (has .name $volumes) }}
 - {{ toJson . }}
 {{- end }}
 {{- end }}
@@ -96,8 +96,7 @@ livenessProbe: # ignores corruption, which a restart does not repair
 
 {{/* The spec of a pod that runs "redoubt rollout" with the arguments .Step. It gets a token only if .Account is set. */}}
 {{- define "redoubt.hookPod" -}}
-{{- $hook := dict "Own" "redoubt.hookEnv" "Archive" (eq (first .Step) "restore") "Values" .Values "Release" .Release }}
-{{- $_ := set $hook "Step" (first .Step) }}
+{{- $hook := dict "Own" "redoubt.hookEnv" "IsNode" false "Step" (first .Step) "Values" .Values "Release" .Release }}
 {{- $account := .Values.serviceAccountName }}
 {{- if and $account (eq $hook.Step "prepare") (not (lookup "v1" "ServiceAccount" .Release.Namespace $account)) }}
 {{- $account = "" }} {{- /* the upgrade may be about to create it */}}

@@ -17,8 +17,7 @@ so lacks all values that the chart of the running release did not have. */}}
  auth: {enabled: true, password: "", passwordKey: password, clusterSecretKey: cluster-secret,
    existingClusterSecret: ""},
  storage: {enabled: true, className: "", labels: {}, annotations: {}, retentionPolicy: {}},
- archive: {keep: "", maxBytes: "", restoreTo: "", overwriteTo: "", restoreWithout: "", restoreOver: false,
-   identitySecret: ""},
+ archive: {keep: "", maxBytes: "", identitySecret: ""},
  tls: {clients: {port: 6379, keepPlain: false}, peers: {existingSecret: ""}},
  service: {type: ClusterIP, annotations: {}, loadBalancerSourceRanges: []},
  hooks: {enabled: true, annotations: {}, podAnnotations: {}, resources: {}, serviceAccountName: "", keepTestPod: true},
@@ -97,17 +96,19 @@ so lacks all values that the chart of the running release did not have. */}}
 {{- if and .Values.prometheusRule.enabled (not .Values.serviceMonitor.enabled) }}
 {{- fail "prometheusRule.enabled needs serviceMonitor.enabled" }}
 {{- end }}
+{{- range $key, $value := pick .Values.archive "restoreTo" "overwriteTo" "restoreWithout" "restoreOver" }}
+{{- if $value }}
+{{- $advice := "To rewind, run `redoubt recover --plan --at TIME` in a pod, and set recovery=TOKEN" }}
+{{- fail (printf "archive.%s has been removed: clear it with --set archive.%s=\"\". %s" $key $key $advice) }}
+{{- end }}
+{{- end }}
 {{- with .Values.archive }}
 {{- if and .url .existingClaim }}
 {{- fail "archive.url and archive.existingClaim exclude each other" }}
 {{- else if and (not .url) (or .endpoint .region .existingSecret) }}
 {{- fail "archive.endpoint, archive.region and archive.existingSecret need archive.url" }}
-{{- else if and (not .url) (not .existingClaim) (or .keep .maxBytes .recipient .restoreTo .overwriteTo) }}
-{{- fail "archive.keep, archive.maxBytes, archive.recipient, archive.restoreTo and archive.overwriteTo need archive.url or archive.existingClaim" }}
-{{- else if and .restoreOver (not .restoreTo) }}
-{{- fail "archive.restoreOver needs archive.restoreTo" }}
-{{- else if and (or .restoreTo .overwriteTo) (not $.Values.founders) }}
-{{- fail "a restore needs founders, because only founders restore" }}
+{{- else if and (not .url) (not .existingClaim) (or .keep .maxBytes .recipient) }}
+{{- fail "archive.keep, archive.maxBytes and archive.recipient need archive.url or archive.existingClaim" }}
 {{- end }}
 {{- end }}
 {{- with .Values.tls.clients }}

@@ -16,11 +16,5 @@ data:
   {{- with .Values.recovery }}
   REDOUBT_RECOVERY: {{ quote . }}
   {{- end }}
-  {{- with .Values.archive.restoreTo }}
-  REDOUBT_RESTORE_TO: {{ quote . }}
-  {{- end }}
-  {{- with .Values.archive.restoreWithout }}
-  REDOUBT_RESTORE_WITHOUT: {{ quote . }}
-  {{- end }}
 {{- end }}
 {{- end }}

@@ -1,13 +1,13 @@
 {{- include "redoubt.values" . }}
-{{- /* A restore needs all pods to start anew at once, whereas a rolling update stalls at the first pod that is not ready. So a hook
+{{- /* A recovery needs all pods to start anew at once, which a rolling update does not do. So a hook
 deletes the StatefulSets, and the upgrade creates them again. The right to do so lasts only while the hooks run. */}}
-{{- if and .Values.hooks.enabled (or .Values.recovery .Values.archive.restoreTo .Values.archive.overwriteTo) }}
+{{- if and .Values.hooks.enabled .Values.recovery }}
 {{- $name := print (include "redoubt.name" .) "-restore" }}
-{{- $account := .Values.serviceAccountName | default $name }} {{- /* the account of the nodes may have the role for the bucket */}}
+{{- $account := .Values.serviceAccountName | default $name }} {{- /* the account of the nodes may have the pull secret */}}
 {{- $hook := include "redoubt.hookMetadata" (list . (dict "helm.sh/hook" "pre-upgrade,pre-rollback")) | fromYaml }}
 {{- $metadata := set $hook "name" $name | toJson }}
 {{- $sets := include "redoubt.shards" . | splitList "," }}
-{{- range untilStep (len $sets) 1024 1 }} {{- /* the shards that are younger than the restore time stop, too */}}
+{{- range untilStep (len $sets) 1024 1 }} {{- /* the shards that are younger than the token's time stop, too */}}
 {{- $surplus := print (first $sets) "-shard" (add1 .) }}
 {{- if not (lookup "v1" "Service" $.Release.Namespace $surplus) }}{{ break }}{{ end }} {{- /* it outlasts an interrupted restore */}}
 {{- $sets = append $sets $surplus }}

@@ -6,7 +6,7 @@
 {{- if $index }}
 ---
 {{- end }}
-{{- $shard := dict "Name" $name "Own" "redoubt.nodeEnv" "Archive" true "Values" .Values "Release" .Release }}
+{{- $shard := dict "Name" $name "Own" "redoubt.nodeEnv" "IsNode" true "Values" .Values "Release" .Release }}
 {{- $_ := set $shard "Limit" (include "redoubt.podsPerMachine" $shard) }}
 apiVersion: apps/v1
 kind: StatefulSet

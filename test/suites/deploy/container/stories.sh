@@ -89,15 +89,14 @@ lost_volumes_are_restored() {
 	recover "Keep timeline" tell_recovery 1 && cluster_is_back && expect yes cli 1 GET later
 }
 
-# The variable is that of the earlier releases. A time that the token has used would be spent.
-time_is_overwritten() {
-	unset REDOUBT_RECOVERY
-	export REDOUBT_OVERWRITE_TO
-	REDOUBT_OVERWRITE_TO=$(date --utc --date "$before_flush - 0.001 seconds" +%FT%T.%3NZ)
-	up && is_before_flush && unset REDOUBT_OVERWRITE_TO
+# The node must refuse the variable, which it can do only if Compose passes it on.
+time_is_refused() {
+	! REDOUBT_OVERWRITE_TO=$before_flush compose run --rm -T node1 check-config >"$work/refusal" 2>&1 &&
+		grep -e "recover --plan" "$work/refusal"
 }
 
 backup_is_copied() {
+	unset REDOUBT_RECOVERY
 	mkdir -p "$work/mounted" && tell_copy 3 && compose up --detach copy &&
 		wait_until expect yes compose exec -T copy redoubt call GET later
 }
@@ -163,7 +162,7 @@ check_stories() {
 	check "story: the token does no harm later" token_is_spent
 	check "story: two volumes are gone" survivor_is_recovered
 	check "story: all volumes are gone" lost_volumes_are_restored
-	check "story: REDOUBT_OVERWRITE_TO still rewinds the cluster" time_is_overwritten
+	check "story: REDOUBT_OVERWRITE_TO is refused" time_is_refused
 	check "story: a backup is restored into a copy" backup_is_copied
 	check "story: only a backup is left" backup_is_restored
 	check "story: snapshots of the volumes become a separate cluster" snapshots_are_copied

@@ -4,7 +4,9 @@ package helm_test
 
 import (
 	"flag"
+	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -76,7 +78,7 @@ var variants = map[string]string{
 	"other port":        "tls: {clients: {existingSecret: tls, port: 6380}}",
 	"numbers":           numbers,
 	"no founders":       "founders: 0",
-	"restore":           "installation: old/shop\narchive: {existingClaim: shared, restoreTo: 2026-01-02T18:00:00Z, restoreOver: true, identitySecret: age}",
+	"restore":           "installation: old/shop\narchive: {existingClaim: shared, identitySecret: age}",
 	"shards":            "shards: 3\n" + monitored,
 	"existing secret":   "auth: {existingSecret: other}\n" + monitored,
 	"archive in volume": ownSecret + toVolume,
@@ -237,13 +239,32 @@ func TestWrongValues(t *testing.T) {
 		"{replicas: 0, storage: {retentionPolicy: {whenScaled: Delete}}}": "delete all volumes",
 		"auth: {clusterSecret: a, existingClusterSecret: b}":              "excludes auth.existingClusterSecret",
 
-		"archive: {existingClaim: a, restoreTo: 1h ago}":                            "restoreTo",
-		"archive: {existingClaim: a, restoreOver: true}":                            "needs archive.restoreTo",
-		"tls: {clients: {existingSecret: a, keepPlain: true}}":                      "another port",
-		"founders: 0\narchive: {existingClaim: a, restoreTo: 2026-01-02T18:00:00Z}": "needs founders",
+		"tls: {clients: {existingSecret: a, keepPlain: true}}": "another port",
 	} {
 		if _, err := render(t, "redoubt", values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want an error about %q", values, err, want)
+		}
+	}
+}
+
+// helm upgrade --reuse-values brings along the defaults of the running release's chart.
+func TestRemovedValues(t *testing.T) {
+	t.Parallel()
+	want, err := render(t, "redoubt", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range []string{"restoreTo", "overwriteTo", "restoreWithout", "restoreOver"} {
+		for _, value := range []string{"''", "false", "null"} {
+			if got, err := render(t, "redoubt", "archive: {"+key+": "+value+"}"); err != nil || got != want {
+				t.Errorf("%s=%s has an effect: %v", key, value, err)
+			}
+		}
+		refusal := regexp.MustCompile("archive." + key + ".*recover --plan --at TIME.*recovery=TOKEN")
+		for _, value := range []string{"2026-01-02T18:00:00Z", "yesterday", "true"} {
+			if _, err := render(t, "redoubt", "archive: {"+key+": "+value+"}"); !refusal.MatchString(fmt.Sprint(err)) {
+				t.Errorf("%s=%s: %v", key, value, err)
+			}
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/test/deploy/helm/kube"
 	"redoubt/test/nodetest"
 )
@@ -166,26 +167,25 @@ func TestRecoverAfterRevertedVolumes(t *testing.T) {
 		s.must(s.tryUpgrade(archived))
 		s.awaitStatus(pod0, "the plan", containing("recover --plan"))
 
-		const leftover = "  overwriteTo: 2020-01-01T00:00:00Z\n"
-		values := archived + leftover + s.choose(pod0, "^Keep timeline")
+		values := archived + s.choose(pod0, "^Keep timeline")
 		s.upgrade(values)
 		s.awaitHealed(keys)
 		s.writeKeys()
 		s.awaitArchived(pod0)
 		expectNoRestart := s.watchRestarts()
 		s.upgrade(values)
-		s.upgrade(archived + leftover)
+		s.upgrade(archived)
 		expectNoRestart()
 	})
 }
 
-// Only the pods know that the token has overridden the time, because the archive has failed with the majority.
-func TestOverriddenTimeWithoutArchive(t *testing.T) {
+// Only the pods know that the token has been carried out, because the archive has failed with the majority.
+func TestRecoverWithUnwritableArchive(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
 		s.upgrade(archived)
 		keys := s.writeKeys()
 		s.awaitArchived(pod0)
-		values := archived + overwriteToNow() + s.loseMajority()
+		values := archived + s.loseMajority()
 		s.must(syscall.Mount(s.ClaimDir("shared"), s.ClaimDir("shared"), "", syscall.MS_BIND, ""))
 		defer func() { s.must(syscall.Unmount(s.ClaimDir("shared"), syscall.MNT_DETACH)) }()
 		s.must(syscall.Mount("", s.ClaimDir("shared"), "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
@@ -195,23 +195,6 @@ func TestOverriddenTimeWithoutArchive(t *testing.T) {
 		expectNoRestart := s.watchRestarts()
 		s.must(s.tryUpgrade(values))
 		expectNoRestart()
-	})
-}
-
-func TestLeftoverTokenAllowsRewind(t *testing.T) {
-	onKubernetes(t, setup{}, func(s *site) {
-		s.upgrade(archived)
-		s.writeKeys()
-		token := s.loseMajority()
-		s.upgrade(archived + token)
-		s.awaitArchived(pod0)
-		keys := s.writeKeys()
-		moment := overwriteToNow()
-		s.writeKeys()
-		s.call(pod0, "FLUSHALL")
-		s.awaitArchived(pod0)
-		s.upgrade(archived + moment + token)
-		s.awaitHealed(keys)
 	})
 }
 
@@ -284,15 +267,17 @@ func TestRewindShards(t *testing.T) {
 		s.helm.Wait = true
 		s.upgrade(archived)
 		early := s.writeKeys()
-		unsharded := time.Now().Format(time.RFC3339Nano)
+		unsharded := now()
 		s.upgrade(values)
 		keys := s.writeKeys()
-		moment := time.Now().Format(time.RFC3339Nano)
+		moment := now()
 		s.writeKeys()
 		s.call(pod0, "FLUSHALL")
 		s.awaitArchived(pod0)
 		s.awaitArchived(shard2[0])
-		s.recoverAsPrinted(values, "shard 1.*shard 2", "--at", moment)
+		const bothShards = "shard 1.*shard 2"
+		s.expectError(s.tryUpgrade(archived+s.choose(pod0, bothShards, "--at", moment)), "raise replicas or shards")
+		s.recoverAsPrinted(values, bothShards, "--at", moment)
 		s.expectKeys(keys)
 		s.startWriters().expectUndisturbed()
 
@@ -317,7 +302,6 @@ func TestRecoverOneShard(t *testing.T) {
 		const row = "^Keep timeline.* of shard 2"
 		s.choose(shard2[0], row)
 		token := s.choose(pod0, row)
-		s.expectError(s.tryUpgrade(values+overwriteToNow()+token), "Unset archive.overwriteTo")
 		s.must(s.tryUpgrade(values + token))
 		s.call(shard2[0], "SHARD", "REPAIR")
 		s.must(s.helm.Test())
@@ -406,7 +390,7 @@ func TestCopiedRecordLeavesOriginalAlone(t *testing.T) {
 			s.must(err)
 			return all[kube.Object](decode(t, text))
 		}
-		for _, values := range []string{oneNode, "replicas: 0", oneNode + archived + overwriteToNow()} {
+		for _, values := range []string{oneNode, "replicas: 0", oneNode + "recovery: " + history.Choice{}.Token()} {
 			s.expectError(s.helm.Upgrade(copied(values)), `copied from the namespace "original"`)
 		}
 		for _, o := range copied(noHooks) {
@@ -414,18 +398,6 @@ func TestCopiedRecordLeavesOriginalAlone(t *testing.T) {
 				t.Errorf("%s names the namespace %q", o.GetName(), o.GetNamespace())
 			}
 		}
-	})
-}
-
-func TestRecoverFromEncryptedArchive(t *testing.T) {
-	onKubernetes(t, setup{}, func(s *site) {
-		const values = archived + "  recipient: " + recipient + "\n  identitySecret: age\n"
-		s.upgrade(values)
-		keys := s.writeKeys()
-		s.awaitArchived(pod0)
-		s.LoseVolumes("data", pod0, pod1, pod2)
-		s.upgrade(values + s.choose(pod0, "^Keep timeline"))
-		s.awaitHealed(keys)
 	})
 }
 

@@ -3,10 +3,7 @@
 package helm_test
 
 import (
-	"os"
-	"path/filepath"
-	"regexp"
-	"slices"
+	"os/exec"
 	"strconv"
 	"strings"
 	"testing"
@@ -28,9 +25,18 @@ func (s *site) awaitArchived(pod string) {
 	s.eventually("the archive has the whole log", func() bool { return index("archive_index") >= committed })
 }
 
-func restoreToNow() string { return "  restoreTo: " + time.Now().Format(time.RFC3339Nano) + "\n" }
+// now returns the present as an argument of --at.
+func now() string { return time.Now().Format(time.RFC3339Nano) }
 
-func overwriteToNow() string { return strings.Replace(restoreToNow(), "restoreTo", "overwriteTo", 1) }
+// flushByMistake writes keys and flushes them. It returns the value that rewinds the cluster to before those writes.
+func (s *site) flushByMistake() string {
+	s.t.Helper()
+	moment := now()
+	s.writeKeys()
+	s.call(pod0, "FLUSHALL")
+	s.awaitArchived(pod0)
+	return s.choose(pod0, "^Keep timeline", "--at", moment)
+}
 
 func TestRestoreLostVolumes(t *testing.T) {
 	t.Parallel()
@@ -50,10 +56,13 @@ func TestRestoreLostVolumes(t *testing.T) {
 				s.upgrade(c.values)
 				keys := s.writeKeys()
 				s.awaitArchived(pod0)
-				moment := restoreToNow()
 				s.LoseVolumes("data", pod0, pod1, pod2)
 				s.expectWaiting("recover --plan", pod0)
-				s.upgrade(c.values + c.key + moment)
+				if c.key != "" { // the plan needs it
+					s.must(s.tryUpgrade(impatient + c.values + c.key))
+					s.DeletePods(pod0, pod1, pod2)
+				}
+				s.upgrade(c.values + c.key + s.choose(pod0, "^Keep timeline"))
 				s.awaitHealed(keys)
 
 				later := s.writeKeys()
@@ -64,26 +73,16 @@ func TestRestoreLostVolumes(t *testing.T) {
 	}
 }
 
-func TestRestoreOverData(t *testing.T) {
+func TestRewind(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
 		s.upgrade(archived)
 		keys := s.writeKeys()
-		leftover := restoreToNow()
-		moment := overwriteToNow()
-		s.writeKeys()
-		s.call(pod0, "FLUSHALL")
-		s.awaitArchived(pod0)
-
-		expectNoRestart := s.watchRestarts()
-		s.expectError(s.tryUpgrade(archived+"  overwriteTo: 2020-01-01T00:00:00Z"), "pre-upgrade")
-		s.upgrade(archived + leftover)
-		expectNoRestart()
-
-		s.upgrade(archived + leftover + moment)
+		token := s.flushByMistake()
+		s.upgrade(archived + token)
 		s.awaitHealed(keys)
 
 		clients := s.startWriters()
-		s.upgrade(archived + restoreToNow() + moment + changed) // the moment is spent
+		s.upgrade(archived + token + changed) // the token has been carried out
 		clients.expectUndisturbed()
 	})
 }
@@ -93,68 +92,16 @@ func TestRestoreWithoutUnarchivedWrites(t *testing.T) {
 		s.upgrade(archived)
 		keys := s.writeKeys()
 		s.awaitArchived(pod0)
-		segments := func() []string {
-			names, err := filepath.Glob(s.ClaimDir("shared") + "/*/log/*/*.seg")
-			s.must(err)
-			return names
-		}
-		early := segments()
-		s.call(pod0, "SET", "unarchived", "1")
-		s.upgradeToNoPods(archived)
-		for _, name := range segments() {
-			if !slices.Contains(early, name) {
-				s.must(os.Remove(name))
-			}
-		}
-		values := archived + overwriteToNow()
-		s.must(s.tryUpgrade(impatient + values))
-		var advice []string
-		s.eventually("the pods name the loss", func() bool {
-			out, _ := s.Exec(pod0, nil, "redoubt", "status")
-			advice = regexp.MustCompile(`--restore-without\s+(\S+)`).FindStringSubmatch(out)
-			return advice != nil
-		})
-		s.upgrade(values + "  restoreWithout: " + advice[1])
+		s.must(exec.Command("chmod", "-R", "a-w", s.ClaimDir("shared")).Run())
+		s.call(pod2, "SET", "unarchived", "1")
+		s.LoseVolumes("data", pod0, pod1)
+		token := s.choose(pod0, "^Keep timeline.*Gives up")
+		s.must(exec.Command("chmod", "-R", "a+w", s.ClaimDir("shared")).Run())
+		s.upgrade(archived + token)
 		s.awaitHealed(keys)
-	})
-}
-
-func TestRestoreShardsOverData(t *testing.T) {
-	onKubernetes(t, setup{}, func(s *site) {
-		const values = "shards: 2\n" + archived
-		s.helm.Wait = true
-		s.upgrade(values)
-		keys := s.writeKeys()
-		moment := overwriteToNow()
-		s.writeKeys()
-		s.call(pod0, "FLUSHALL")
-		s.awaitArchived(pod0)
-		s.awaitArchived("redoubt-shard2-0")
-		s.upgrade(values + moment)
-		s.expectKeys(keys)
-		s.startWriters().expectUndisturbed()
-	})
-}
-
-func TestRestoreToFewerShards(t *testing.T) {
-	onKubernetes(t, setup{}, func(s *site) {
-		const over = archived + "  restoreOver: true\n"
-		s.helm.Wait = true
-		s.upgrade(archived)
-		keys := s.writeKeys()
-		moment := restoreToNow()
-		s.upgrade("shards: 2\n" + archived)
-		s.writeKeys()
-		s.awaitArchived(pod0)
-		s.awaitArchived("redoubt-shard2-0")
-
-		expectNoRestart := s.watchRestarts()
-		s.expectError(s.tryUpgrade("shards: 2\n"+over+moment), "set shards=1")
-		s.expectError(s.tryUpgrade(over+restoreToNow()), "separate upgrade")
-		expectNoRestart()
-
-		s.upgrade(over + moment)
-		s.awaitHealed(keys)
+		if s.call(pod2, "EXISTS", "unarchived") != "0" {
+			t.Error("the write that was given up has survived")
+		}
 	})
 }
 

@@ -24,7 +24,6 @@ func TestValuesReachTheirObjects(t *testing.T) {
 	t.Parallel()
 	const mirror = "global: {imageRegistry: mirror.test}\n"
 	digest := "sha256:" + strings.Repeat("0", 64)
-	const inVolume, at = "archive:\n  existingClaim: a\n  ", "2026-12-24T18:00:00Z"
 	// want is a part of the objects' JSON. With "!", it must be absent.
 	for _, c := range []struct{ values, kind, want string }{
 		{"auth: {password: 12345678, clusterSecret: s}", "Secret", `"password":"12345678"`},
@@ -63,10 +62,6 @@ func TestValuesReachTheirObjects(t *testing.T) {
 		{"recovery: r1-a", "ConfigMap", `"REDOUBT_RECOVERY":"r1-a"`},
 		{"recovery: r1-a", "StatefulSet", `!r1-a`},
 		{noHooks + "recovery: r1-a", "StatefulSet", `r1-a`},
-		{inVolume + "overwriteTo: " + at, "StatefulSet", at},
-		{inVolume + "overwriteTo: " + at, "ConfigMap", "!" + at},
-		{inVolume + "restoreTo: " + at + "\n  restoreOver: true", "StatefulSet", at},
-		{noHooks + inVolume + "restoreTo: " + at, "StatefulSet", "!" + at},
 		{"extraArgs: [--installation=a]", "Job", `!REDOUBT_NODE_INSTALLATION`},
 		{mirror, "Job", `"mirror.test/redoubt:`},
 		{mirror + "image: {repository: team/db}", "StatefulSet", `"mirror.test/team/db:`},
@@ -99,7 +94,7 @@ const withRules = monitored + "prometheusRule: {enabled: true}\n"
 func TestEveryObjectHasCommonMetadata(t *testing.T) {
 	t.Parallel()
 	for _, object := range install(t, "123", ownSecret+withRules+variants["restore"]+
-		"\ncommonLabels: {team: a}\ncommonAnnotations: {owner: b}\nfullnameOverride: db") {
+		"\nrecovery: r1-a\ncommonLabels: {team: a}\ncommonAnnotations: {owner: b}\nfullnameOverride: db") {
 		o := object.(meta.Object)
 		if o.GetNamespace() != "" || !strings.HasPrefix(o.GetName(), "db") ||
 			!selects(map[string]string{"team": "a", "app.kubernetes.io/instance": "123"}, o.GetLabels()) {

@@ -5,19 +5,19 @@ package helm_test
 import (
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 )
 
 // withFounders runs a test for a release with one founder, and for one with three.
-func withFounders(t *testing.T, test func(*site)) {
+func withFounders(t *testing.T, test func(s *site, values string)) {
 	t.Parallel()
 	for _, founders := range []int{1, 3} {
 		t.Run(fmt.Sprint(founders), func(t *testing.T) {
 			onKubernetes(t, setup{}, func(s *site) {
-				s.upgrade(fmt.Sprint("founders: ", founders))
+				values := fmt.Sprintln("founders:", founders)
+				s.upgrade(values)
 				s.awaitVoters(3)
-				test(s)
+				test(s, values)
 			})
 		})
 	}
@@ -55,7 +55,7 @@ func (s *site) awaitHealed(keys []string) {
 
 // The first pod loses its volume while the others are down, so it could take the installation for a new one.
 func TestLostVolumesHeal(t *testing.T) {
-	withFounders(t, func(s *site) {
+	withFounders(t, func(s *site, _ string) {
 		keys := s.writeKeys()
 		resume := s.Crash(pod1, pod2)
 		s.LoseVolumes("data", pod0)
@@ -80,23 +80,10 @@ func TestInstallationsHaveDistinctIDs(t *testing.T) {
 }
 
 func TestRecoverFromLastPod(t *testing.T) {
-	withFounders(t, func(s *site) {
+	withFounders(t, func(s *site, values string) {
 		keys := s.writeKeys()
 		s.leadFrom(pod2) // the empty pods may then ask for places that nobody can grant
-		s.call(pod2, "SET", "k", "this pod has the whole log")
-		confirmation := "--lose-what-was-not-copied=" + s.info(pod2, "raft_cluster_id")
-		s.LoseVolumes("data", pod0, pod1)
-		s.expectWaiting("majority", pod0, pod1)
-		if _, err := s.Exec(pod0, nil, "redoubt", "recover", confirmation); err == nil {
-			s.t.Fatal("recover has accepted the volume of a waiting pod")
-		}
-		s.eventually("recover recognizes the empty pods", func() bool { // their names may be stale
-			out, _ := s.Exec(pod2, nil, "redoubt", "recover")
-			return strings.Count(out, " empty\n") == 2 && !strings.Contains(out, "STILL SERVES")
-		})
-		if out := s.exec(pod2, "recover", confirmation); strings.Contains(out, "The cluster id is") {
-			s.t.Errorf("recover prints an id that the restart replaces: %s", out)
-		}
+		s.upgrade(values + s.loseMajority())
 		s.awaitHealed(keys)
 	})
 }
