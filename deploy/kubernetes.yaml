@@ -99,7 +99,7 @@ metadata:
 spec:
   serviceName: redoubt-peers
   replicas: 3
-  minReadySeconds: 30
+  # Do not set minReadySeconds. Kubernetes 1.37 replaces all pods at once that have been ready for less than that.
   podManagementPolicy: Parallel # no pod of a new cluster is ready until all have met
   selector:
     matchLabels: {app: redoubt}
@@ -110,7 +110,7 @@ spec:
         app.kubernetes.io/instance: redoubt
         app.kubernetes.io/name: redoubt
     spec:
-      terminationGracePeriodSeconds: 300
+      terminationGracePeriodSeconds: 325
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would look like settings
       securityContext:
@@ -145,8 +145,8 @@ spec:
             capabilities:
               drop:
               - ALL
-          lifecycle: # keeps serving until the pod is removed from the Services
-            preStop: {sleep: {seconds: 5}}
+          lifecycle: # keeps serving until the Services have dropped this pod, and DNS has the one replaced before it
+            preStop: {sleep: {seconds: 30}}
           envFrom: [{configMapRef: {name: redoubt-start}}]
           env:
             - name: POD

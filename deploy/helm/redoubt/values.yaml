@@ -28,10 +28,11 @@ founders: 3
 # The most pods of one shard that a machine may run. Further pods stay Pending. A trial on one machine needs 3.
 podsPerMachine: 0 # default: 1, or as many as share a machine in the running release
 
-# How long a stopping pod waits until it is safe to stop. Its grace period is 30 s longer.
-stopWaitSeconds: 270
-# The pause between two pods of an update. It outlasts the DNS cache, on which Sentinel and Cluster clients depend.
+# How long a deleted pod keeps serving before it begins to stop; at least 5. This is the pause between two pods of an
+# update. It outlasts the DNS cache, on which Sentinel and Cluster clients depend.
 minReadySeconds: 30
+# How long the pod then waits until it is safe to stop. Its grace period is 25 s more than both together.
+stopWaitSeconds: 270
 
 # The name that tells this cluster from others in its archive. Set it to restore the archive of another namespace or release.
 # An upgrade that changes it in a running release is refused, and prints the token that confirms the new name.

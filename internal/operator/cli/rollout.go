@@ -43,6 +43,7 @@ type rolloutFlags struct {
 
 	// The chart sets these through the environment, where an older image ignores them.
 	PasswordRequired bool   `hidden:"" help:"Reject an empty password."`
+	Ephemeral        bool   `hidden:"" help:"The pods lose their data when they are replaced."`
 	NodeArgs         string `hidden:"" help:"Flags of the new pods to validate."`
 	NodeInstallation string `hidden:"" help:"Installation name of the new pods."`
 	ReleaseNamespace string `hidden:"" help:"Namespace in Helm's record of the release."`
@@ -129,6 +130,7 @@ func (f *rolloutFlags) run(node *settings.Node, phase func(*rollout.Rollout, con
 		Patience:   f.Patience,
 
 		PasswordRequired: f.PasswordRequired,
+		Ephemeral:        f.Ephemeral,
 		CertsPending:     certsPending,
 		Installation:     f.NodeInstallation,
 	}

@@ -118,7 +118,8 @@ func (g *group) readmission() *step {
 }
 
 // checkQuorum returns an error if the members that are down would cost the majority, either once the surplus has left
-// or during a rolling update. Such an update replaces the pods from the highest ordinal down, and waits for each.
+// or during a rolling update. Before Kubernetes 1.37, such an update replaces the pods from the highest ordinal down,
+// and waits only for those that it has replaced.
 func (g *group) checkQuorum() error {
 	voters := filter(g.members, func(m member) bool {
 		return m.ordinal < g.Replicas && (m.votes || m.ordinal != foreign && !m.vacant)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"redoubt/raftnode"
@@ -16,7 +17,7 @@ const electionWait = 3 * time.Second
 const pendingRollback = `if this is a rollback, Helm now refuses upgrades until you roll back to the revision that "helm history" shows as deployed`
 
 // Prepare makes it safe to apply the layout to the pods, or returns an error explaining why it is not. An unavailable
-// cluster does not block the change, which may be installing or repairing it.
+// cluster does not block the change, which may be installing or repairing it, unless that would destroy its data.
 func (r *Rollout) Prepare(ctx context.Context) error {
 	err := r.prepare(ctx)
 	if err != nil && !r.Compose {
@@ -27,8 +28,8 @@ func (r *Rollout) Prepare(ctx context.Context) error {
 
 func (r *Rollout) prepare(ctx context.Context) error {
 	if r.Replicas == 0 {
-		// outlasts the stale names of a removed shard
-		return r.until(ctx, r.Patience/2, func() error { return r.checkStop(ctx) })
+		// outlasts the pods of a removed shard, and their stale names
+		return r.until(ctx, r.Patience, func() error { return r.checkStop(ctx) })
 	}
 	if err := r.checkInstallation(ctx); err != nil {
 		return fmt.Errorf("refused, and no pod was changed: %w", err)
@@ -78,6 +79,9 @@ func (r *Rollout) awaitSafety(ctx context.Context) (seen map[int]bool, err error
 	seen = map[int]bool{}
 	err = r.until(ctx, r.Patience, func() error {
 		return r.eachShard(func(shard int) error {
+			if err := r.checkEphemeral(ctx, shard); err != nil {
+				return err
+			}
 			var g *group
 			unseen := r.until(ctx, electionWait, func() (err error) {
 				g, err = r.observe(ctx, shard)
@@ -91,6 +95,36 @@ func (r *Rollout) awaitSafety(ctx context.Context) (seen map[int]bool, err error
 		})
 	})
 	return seen, err
+}
+
+// checkEphemeral returns an error if an update could destroy half of a shard's copies together. Kubernetes 1.37
+// replaces all pods at once that are not ready, and none is ready without a leader. A single pod loses its data in any
+// update.
+func (r *Rollout) checkEphemeral(ctx context.Context, shard int) error {
+	if !r.Ephemeral || r.Replicas == 1 {
+		return nil
+	}
+	answers := r.ask(ctx, r.raftAddrs(shard))
+	var endangered []string
+	safe := 0
+	for ordinal := range r.Replicas {
+		_, err := r.Network.LookupHost(ctx, r.Host(shard, ordinal))
+		hasStarted := err == nil // a crashed container keeps its pod's address and data
+		answer, hasAnswered := answers[r.RaftAddr(shard, ordinal)]
+		isEmpty := hasAnswered && answer.Data().Cluster == 0
+		switch {
+		case !hasStarted, isEmpty:
+		case r.probe(ctx, shard, ordinal) == ready:
+			safe++
+		default:
+			endangered = append(endangered, r.pod(shard, ordinal))
+		}
+	}
+	if len(endangered) == 0 || len(endangered) < safe {
+		return nil
+	}
+	return fmt.Errorf("these pods are not ready and have no claims, so an update would destroy their data: %s. "+
+		"To give it up, first upgrade with replicas=0", strings.Join(endangered, ", "))
 }
 
 func (r *Rollout) checkSeen(ctx context.Context, g *group) error {

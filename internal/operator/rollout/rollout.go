@@ -38,6 +38,8 @@ type Rollout struct {
 	User, Password string
 	// PasswordRequired makes an empty Password a warning, and a failure of Check.
 	PasswordRequired bool
+	// Ephemeral means that a pod loses its data when it is replaced.
+	Ephemeral bool
 	// CertsPending means that the new pods use peer TLS with certificates that the change has yet to create.
 	CertsPending bool
 	// Protection holds the new pods' peer security settings.

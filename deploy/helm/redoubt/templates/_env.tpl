@@ -91,6 +91,10 @@
 - name: REDOUBT_CLUSTER_SECRET
   valueFrom: {secretKeyRef: {name: {{ include "redoubt.clusterSecret" $ | quote }}, key: {{ quote . }}, optional: true}}
 {{- end }}
+- {name: REDOUBT_PATIENCE, value: {{ add 90 (max 30 .Values.minReadySeconds) }}s} # outlasts the stop of a pod
+{{- if not .Values.storage.enabled }}
+- {name: REDOUBT_EPHEMERAL, value: "true"}
+{{- end }}
 {{- if eq .Step "restore" }}
 - name: REDOUBT_UNORDERED_HOOKS
   valueFrom: {configMapKeyRef: {name: {{ include "redoubt.name" . }}-unordered, key: unordered, optional: true}}

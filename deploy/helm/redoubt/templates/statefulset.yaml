@@ -1,6 +1,7 @@
 {{- include "redoubt.values" . }}
 {{- include "redoubt.checkRename" . }}
 {{- include "redoubt.checkSecrets" . }}
+{{- $pause := max 5 .Values.minReadySeconds }}
 {{- range $index, $name := include "redoubt.shards" . | splitList "," }}
 {{- with $ }}
 {{- if $index }}
@@ -20,7 +21,7 @@ metadata:
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ .Values.replicas }}
-  minReadySeconds: {{ int .Values.minReadySeconds }}
+  # Do not set minReadySeconds. Kubernetes 1.37 replaces all pods at once that have been ready for less than that.
   podManagementPolicy: Parallel # no pod of a new cluster is ready until all have met
   selector:
     matchLabels: {app: {{ $name }}}
@@ -31,7 +32,7 @@ spec:
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 30 }}
+      terminationGracePeriodSeconds: {{ add $pause .Values.stopWaitSeconds 25 }}
       automountServiceAccountToken: false
       {{- include "redoubt.pod" . | nindent 6 }}
       topologySpreadConstraints: {{- include "redoubt.spread" $shard | nindent 8 }}
@@ -53,8 +54,8 @@ spec:
       containers:
         - name: redoubt
           {{- include "redoubt.container" . | nindent 10 }}
-          lifecycle: # keeps serving until the pod is removed from the Services
-            preStop: {sleep: {seconds: 5}}
+          lifecycle: # keeps serving until the Services have dropped this pod, and DNS has the one replaced before it
+            preStop: {sleep: {seconds: {{ $pause }}}}
           envFrom: [{configMapRef: {name: {{ $name }}-start}}]
           env: {{- include "redoubt.env" $shard | nindent 12 }}
           args:

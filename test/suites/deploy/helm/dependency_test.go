@@ -73,6 +73,7 @@ func TestPreviousReleaseKeepsItsIdentity(t *testing.T) {
 			}
 			for _, set := range all[*apps.StatefulSet](r) {
 				set.Spec.Template = core.PodTemplateSpec{}
+				set.Spec.MinReadySeconds = 0
 				fields = append(fields, set.Spec)
 			}
 			for _, service := range all[*core.Service](r) {

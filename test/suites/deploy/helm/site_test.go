@@ -42,10 +42,11 @@ type site struct {
 	logFile string
 }
 
-// setup describes a site. Its zero value has three machines and the speed of the flag.
+// setup describes a site. Its zero value has three machines, the latest Kubernetes and the speed of the flag.
 type setup struct {
 	machines int
 	speed    int
+	version  kube.Version
 	released bool // whether the test needs the chart and the image of 0.8.0
 	previous bool // or those of 0.9.0
 
@@ -92,7 +93,7 @@ func onKubernetes(t *testing.T, with setup, test func(*site)) {
 		log := createLog(t)
 		cluster := start(kube.Config{
 			Namespace: namespace, Machines: cmp.Or(with.machines, 3), Pull: pull, Speed: cmp.Or(with.speed, *speed),
-			Log: log,
+			Version: cmp.Or(with.version, kube.V137), Log: log,
 		})
 		s := &site{
 			Cluster: cluster,

@@ -14,10 +14,10 @@ import (
 )
 
 // The tests in this file check the stand-in itself: the chart and the image of 0.8.0 must fare there as they do on
-// Kubernetes.
+// Kubernetes 1.34.
 
 func TestStandInNetwork(t *testing.T) {
-	onKubernetes(t, setup{released: true}, func(s *site) {
+	onKubernetes(t, setup{released: true, version: kube.V134}, func(s *site) {
 		const headless = "redoubt-peers." + namespace + ".svc.cluster.local."
 		s.complete(s.tryReleased(""))
 		s.eventually("the headless name has all pods", func() bool { return len(s.Resolve(headless)) == 3 })
@@ -57,7 +57,7 @@ func TestStandInNetwork(t *testing.T) {
 }
 
 func TestStandInObjects(t *testing.T) {
-	onKubernetes(t, setup{released: true}, func(s *site) {
+	onKubernetes(t, setup{released: true, version: kube.V134}, func(s *site) {
 		const values = "replicas: 1\nfounders: 1\narchive: {existingClaim: roots}\n"
 		s.CreateSharedClaim("roots", 0o755)
 		s.complete(s.tryReleased(values + auth(password, clusterSecret)))
@@ -93,7 +93,7 @@ func (w *writers) awaitOutage() {
 
 // Pods 2 and 1 reach the leader in pod 0, so both are ready, although they do not reach each other.
 func TestReleasedUpdateLosesMajorityToStaleNames(t *testing.T) {
-	onKubernetes(t, setup{released: true}, func(s *site) {
+	onKubernetes(t, setup{released: true, version: kube.V134}, func(s *site) {
 		s.complete(s.tryReleased(""))
 		s.leadFrom(pod0)
 		clients := s.startWriters()
@@ -109,7 +109,7 @@ func TestReleasedUpdateLosesMajorityToStaleNames(t *testing.T) {
 }
 
 func TestReleasedUpdateIgnoresPodThatIsDown(t *testing.T) {
-	onKubernetes(t, setup{released: true}, func(s *site) {
+	onKubernetes(t, setup{released: true, version: kube.V134}, func(s *site) {
 		s.complete(s.tryReleased(""))
 		resume := s.Crash(pod0)
 		clients := s.startWriters()

@@ -4,6 +4,9 @@ package helm_test
 
 import (
 	"testing"
+	"time"
+
+	"redoubt/test/deploy/helm/kube"
 )
 
 // changed is a value that replaces all pods, and has no other effect.
@@ -11,6 +14,71 @@ const changed = "podAnnotations: {changed: 'yes'}\n"
 
 // impatient is a value that shortens the wait of hooks for something that will not happen.
 const impatient = "extraEnv: [{name: REDOUBT_PATIENCE, value: 10s}]\n"
+
+// onEachVersion runs a test under the rules of several releases of Kubernetes.
+func onEachVersion(t *testing.T, versions []kube.Version, test func(*site, kube.Version)) {
+	t.Parallel()
+	for _, version := range versions {
+		t.Run(string(version), func(t *testing.T) {
+			onKubernetes(t, setup{version: version}, func(s *site) { test(s, version) })
+		})
+	}
+}
+
+// The update begins as soon as the pods are ready, and no hook delays it.
+func TestUpdatePausesBetweenPods(t *testing.T) {
+	onEachVersion(t, []kube.Version{kube.V130, kube.V137}, func(s *site, _ kube.Version) {
+		s.apply(s.template(noHooks + "minReadySeconds: 90")...)
+		s.must(s.AwaitRollout())
+		clients := s.startWriters()
+		former1 := s.Pod(pod1).Addr
+		former2 := s.Pod(pod2).Addr
+		lastUnready := time.Now()
+		s.RolloutRestart("redoubt")
+		s.eventually("the first pod is replaced", func() bool {
+			asked := time.Now()
+			pod := s.Pod(pod2)
+			isReplaced := pod.Ready && pod.Addr != former2
+			if !isReplaced {
+				lastUnready = asked
+			}
+			return isReplaced
+		})
+		s.eventually("the second pod stops", func() bool {
+			pod := s.Pod(pod1)
+			return !pod.Running || pod.Addr != former1
+		})
+		if pause := time.Since(lastUnready) * time.Duration(*speed); pause < 90*time.Second {
+			s.t.Errorf("the second pod has stopped %v after the first was ready", pause)
+		}
+		s.must(s.AwaitRollout())
+		clients.expectUndisturbed()
+	})
+}
+
+// No pod is ready without a leader, although all still have their data.
+func TestUpdateKeepsDataWithoutClaims(t *testing.T) {
+	onKubernetes(t, setup{}, func(s *site) {
+		const values = "storage: {enabled: false}\n"
+		s.upgrade(values)
+		keys := s.writeKeys()
+		resume := s.Crash(pod0, pod1)
+		s.eventually("no pod is ready", func() bool { return !s.Pod(pod2).Ready })
+		s.expectError(s.tryUpgrade(values+impatient), "replicas=0")
+		resume()
+		s.upgrade(values + changed)
+		s.expectKeys(keys)
+	})
+}
+
+func TestUpdateRepairsEmptyPodsWithoutClaims(t *testing.T) {
+	onKubernetes(t, setup{machines: 1}, func(s *site) {
+		const values = "storage: {enabled: false}\n"
+		s.must(s.tryUpgrade(values + impatient))
+		s.awaitStatus(pod0, "that it waits", containing("has to answer"))
+		s.upgrade(values + "podsPerMachine: 3")
+	})
+}
 
 // Without minReadySeconds and with names that stay stale, only the nodes themselves can keep the majority.
 func TestUpdateWithStaleNames(t *testing.T) {
@@ -25,9 +93,10 @@ func TestUpdateWithStaleNames(t *testing.T) {
 	})
 }
 
+// Later releases of Kubernetes wait by themselves.
 func TestUpdateWaitsForPodThatIsDown(t *testing.T) {
-	onKubernetes(t, setup{}, func(s *site) {
-		s.upgrade("")
+	onKubernetes(t, setup{version: kube.V134}, func(s *site) {
+		s.upgrade("minReadySeconds: 0")
 		resume := s.Crash(pod0)
 		s.call(pod1, "SET", "k", "there is a leader")
 		clients := s.startWriters()
@@ -104,12 +173,20 @@ func TestImageThatIsTooOldIsRefused(t *testing.T) {
 }
 
 func TestRollbackRepairsStalledUpdate(t *testing.T) {
-	onKubernetes(t, setup{}, func(s *site) {
+	onEachVersion(t, []kube.Version{kube.V134, kube.V135, kube.V137}, func(s *site, version kube.Version) {
 		s.upgrade("")
 		clients := s.startWriters()
 		s.must(s.tryUpgrade("extraArgs: [--config=/absent]"))
 		s.eventually("the updated pod fails again and again", func() bool { return s.Pod(pod2).Restarts > 1 })
-		s.complete(s.helm.Rollback(1))
+		s.must(s.helm.Rollback(1))
+		if version == kube.V135 {
+			if pod := s.Pod(pod2); pod.Restarts < 2 || pod.Terminating {
+				s.t.Errorf("the controller has replaced the broken pod: %+v", pod)
+			}
+			s.DeletePods(pod2)
+		}
+		s.must(s.AwaitRollout())
+		s.must(s.helm.Test())
 		clients.expectUndisturbed()
 	})
 }

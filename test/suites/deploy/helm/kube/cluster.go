@@ -5,8 +5,7 @@
 //
 //  1. Each new pod has a new address. Connections to the old address time out.
 //  2. DNS caches addresses, and "no such host", for 30 s. A headless name gives all pods, including the asker.
-//  3. An update goes from the highest pod down. It ignores the budget and lower pods that are down, and stalls at an
-//     updated pod that is not available.
+//  3. An update goes from the highest pod down, and ignores the budget. [Version] has the rules of each release.
 //  4. A Service leads each new connection to any ready pod, or refuses it. Open connections stay with their pod.
 //  5. A process that exits is restarted on the same volume, with growing delays.
 //  6. A deleted claim is replaced by an empty one when a pod needs it.
@@ -45,6 +44,7 @@ import (
 type Config struct {
 	Namespace string
 	Machines  int
+	Version   Version
 	Pull      func(image string) Image
 	// Speed divides the delays of Kubernetes. Time limits, such as the grace period, keep their length, since the
 	// programs in the pods run no faster.

@@ -11,6 +11,21 @@ import (
 	apps "k8s.io/api/apps/v1"
 )
 
+// Version selects how the controller updates a StatefulSet. The rules are those of the default feature gates in
+// Kubernetes's pkg/controller/statefulset/stateful_set_control.go.
+type Version string
+
+const (
+	// V130 lasts until 1.33. It is V134, except that it ignores minReadySeconds.
+	V130 Version = "1.30"
+	// V134 also covers 1.35.4 to 1.36. It replaces the highest outdated pod once all pods above it are available.
+	V134 Version = "1.34"
+	// V135 lasts until 1.35.3. It replaces no pod while any is unavailable.
+	V135 Version = "1.35"
+	// V137 is V135, except that it first deletes all outdated pods that are unavailable, at once.
+	V137 Version = "1.37"
+)
+
 // reconcileStatefulSets is the controller of StatefulSets whose podManagementPolicy is Parallel.
 func (c *Cluster) reconcileStatefulSets() {
 	for _, p := range c.pods {
@@ -41,19 +56,31 @@ func wantedPods(set *apps.StatefulSet) (names []string) {
 	return names
 }
 
-// update deletes the highest outdated pod once all pods above it are available.
+// update deletes the outdated pods whose turn has come.
 func (c *Cluster) update(set *apps.StatefulSet) {
+	version := c.config.Version
+	minReady := c.delay(seconds(set.Spec.MinReadySeconds))
+	if version == V130 {
+		minReady = 0
+	}
+	var next *pod // the highest outdated pod
+	isBlocked := false
 	for _, name := range slices.Backward(wantedPods(set)) {
 		p := c.pods[name]
-		if p == nil {
-			return
+		isOutdated := p != nil && p.outdated(set)
+		isAvailable := p != nil && p.ready() && time.Since(p.readySince) >= minReady
+		if isOutdated && next == nil {
+			next = p
 		}
-		if p.outdated(set) {
+		if isOutdated && !isAvailable && version == V137 {
 			p.terminate()
 		}
-		if !p.ready() || time.Since(p.readySince) < c.delay(seconds(set.Spec.MinReadySeconds)) {
-			return
+		if !isAvailable && (next == nil || version >= V135) {
+			isBlocked = true
 		}
+	}
+	if next != nil && !isBlocked {
+		next.terminate()
 	}
 }
 
