@@ -128,6 +128,7 @@ func (r *Rollout) read(conn redis.Conn, shard int) (*group, error) {
 		return nil, err
 	}
 	g.version = status.Number("version")
+	g.buildVersion = status.Number("version_max")
 	if g.version < gate.Shards {
 		return g, nil
 	}

@@ -12,10 +12,11 @@ import (
 // group is an observation of the Raft group of one shard. Its methods are pure.
 type group struct {
 	Layout
-	number  int
-	version int64
-	members []member
-	record  *shard.Record // nil while sharding is off
+	number       int
+	version      int64
+	buildVersion int64 // the newest cluster version that the answering node supports
+	members      []member
+	record       *shard.Record // nil while sharding is off
 }
 
 // foreign is the ordinal of a member that is not a pod, such as a learner at another site. Rollouts never change such

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/raftnode"
 )
 
@@ -132,6 +133,11 @@ func (r *Rollout) checkSeen(ctx context.Context, g *group) error {
 		return final{
 			fmt.Errorf("%s is at cluster version %d, and this image supports at most version %d: keep the newer image",
 				r.Set(g.number), g.version, raftnode.VersionMax),
+		}
+	}
+	if g.buildVersion < gate.Released {
+		return final{
+			fmt.Errorf("%s runs a release that this image cannot talk to: first upgrade with replicas=0", r.Set(g.number)),
 		}
 	}
 	if g.demotion() == nil && r.hasDissenters(ctx, g.number) { // only this change lets them recover

@@ -50,7 +50,7 @@ const (
 	toVolume  = "archive: {existingClaim: shared, keep: 48h}\n"
 	toBucket  = "archive: {url: 's3://bucket/prefix', endpoint: 'http://127.0.0.1:1', region: here, existingSecret: s3,\n" +
 		"  recipient: " + recipient + "}\n"
-	numbers   = "{image: {tag: 20261229}, maxClusterVersion: 3, stopWaitSeconds: 0, archive: {existingClaim: shared, keep: 0}}"
+	numbers   = "{image: {tag: 20261229}, maxClusterVersion: 6, stopWaitSeconds: 0, archive: {existingClaim: shared, keep: 0}}"
 	monitored = "serviceMonitor: {enabled: true, existingSecret: prometheus, labels: {release: prometheus}}\n"
 	placed    = `
 image: {tag: v9, pullSecrets: [{name: registry}]}

@@ -98,14 +98,14 @@ func TestPreviousReleaseKeepsItsIdentity(t *testing.T) {
 
 func TestAliasUpgradesFromPreviousRelease(t *testing.T) {
 	onKubernetes(t, setup{previous: true}, func(s *site) {
-		s.complete(s.helm.Upgrade(s.manifest(parentOf(t, previousChartDir(), "cache"), "cache: {image: {tag: v0.9.0}}")))
+		s.complete(s.helm.Upgrade(s.manifest(parentOf(t, previousChartDir(), "cache"), "cache: {image: {tag: v0.11.0}}")))
 		keys := s.writeKeys()
 		both := func() *charts.Chart { return parentOf(t, chartDir, "cache", "queue") }
 		_, err := s.render(both(), "{cache: {nameOverride: cache}, queue: {nameOverride: queue}}")
 		s.expectError(err, "Set fullnameOverride=redoubt to keep")
 
 		s.complete(s.helm.Upgrade(s.manifest(both(), `
-cache: {enabled: true, maxClusterVersion: 4, commonLabels: {team: a}}
+cache: {enabled: true, maxClusterVersion: 6, commonLabels: {team: a}}
 queue: {nameOverride: queue, replicas: 1, founders: 1, auth: {existingSecret: redoubt}}`)))
 		s.expectKeys(keys)
 		if size := s.call("redoubt-queue-0", "DBSIZE"); size != "0" {
@@ -124,11 +124,10 @@ queue: {nameOverride: queue, replicas: 1, founders: 1, auth: {existingSecret: re
 }
 
 func TestUpgradeUnderParentWithGlobals(t *testing.T) {
-	onKubernetes(t, setup{beforeTokens: true}, func(s *site) {
+	onKubernetes(t, setup{}, func(s *site) {
 		const globals = "global: {storageClass: fast, imagePullSecrets: [registry]}\n"
 		s.apply(&core.ConfigMap{ObjectMeta: meta.ObjectMeta{Name: "kube-root-ca.crt"}})
-		former := parentOf(t, previousChartDir(), "cache")
-		s.complete(s.helm.Upgrade(s.manifest(former, globals+"cache: {image: {tag: v0.10.0}}")))
+		s.complete(s.helm.Upgrade(s.manifest(parentOf(t, chartDir, "cache"), "")))
 		keys := s.writeKeys()
 		next := s.manifest(parentOf(t, chartDir, "cache", "queue"),
 			globals+"queue: {nameOverride: queue, replicas: 1, founders: 1, auth: {existingSecret: redoubt}}")

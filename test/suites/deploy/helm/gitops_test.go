@@ -112,12 +112,10 @@ func TestEmptyPasswordFoundsNoCluster(t *testing.T) {
 }
 
 func TestReleaseWithoutPasswordUpgrades(t *testing.T) {
-	onKubernetes(t, setup{previous: true}, func(s *site) {
+	onKubernetes(t, setup{}, func(s *site) {
 		s.setAuth("", clusterSecret)
-		s.complete(s.helm.Upgrade(s.manifest(loadChart(t, previousChartDir()), "image: {tag: v0.9.0}")))
+		s.upgrade("auth: {enabled: false}")
 		s.exec(pod0, "call", "SET", "k", "kept")
-		s.helm.Wait = true
-		s.must(s.tryUpgrade("image: {tag: v0.9.0}\nextraArgs: [--log-format=json]"))
 		s.must(s.helm.Sync(s.template("")))
 		if !strings.Contains(readFile(t, s.logFile), pod0+": warning: the password in the Secret is empty") {
 			t.Error("the pod has not warned")

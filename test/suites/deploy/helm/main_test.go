@@ -23,14 +23,14 @@ var (
 	updates  = flag.Int("updates", 16, "the number of rolling updates with -realtime")
 	program  = flag.String("program", "", "the program under test; default: build it")
 	released = flag.String("released", "", "a directory with the sources of 0.8.0 and its program; default: build it")
-	previous = flag.String("previous", "", "the same for 0.9.0, or for 0.10.0 if the test needs that")
+	previous = flag.String("previous", "", "the same for 0.11.0, or for 0.10.0 if the test needs that")
 )
 
 // releasedCommit is 0.8.0, the first release with a chart.
 const releasedCommit = "3a486da4d98907f92e9b9c86c2149e71a50b35d0"
 
-// previousCommit is 0.9.0.
-const previousCommit = "6988fcebf3824c8fff8cdb8578dd2a407918d420"
+// previousCommit is 0.11.0, from which a rolling update must work.
+const previousCommit = "0f19b08669e77fec46560e70fbe640d6331142ef"
 
 // beforeTokensCommit is 0.10.0.
 const beforeTokensCommit = "6127fa73cc95269538fc9f21c0563796a3dfecb3"

@@ -416,7 +416,7 @@ func TestTokenKeepsDataWithoutClaims(t *testing.T) {
 	})
 }
 
-// The update of the image stalls at the first pod, in which the plan then runs.
+// The pods have no plan until the image has been updated.
 func TestRecoverReleaseWithoutTokens(t *testing.T) {
 	onKubernetes(t, setup{beforeTokens: true}, func(s *site) {
 		s.complete(s.helm.Upgrade(s.manifest(loadChart(t, previousChartDir()), "image: {tag: v0.10.0}")))
@@ -437,6 +437,7 @@ func TestRenameReleaseWithoutTokens(t *testing.T) {
 		s.complete(s.helm.Upgrade(s.manifest(loadChart(t, previousChartDir()), archived+"image: {tag: v0.10.0}")))
 		keys := s.writeKeys()
 		s.awaitArchived(pod0)
+		s.upgradeToNoPods(archived)
 		s.must(s.tryUpgrade(renamed))
 		s.must(s.AwaitRollout())
 		s.awaitStatus(pod0, "the plan", containing("recover --plan"))

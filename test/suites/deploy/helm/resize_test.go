@@ -53,14 +53,14 @@ func TestFewerReplicasThanFounders(t *testing.T) {
 	})
 }
 
-func TestResizeDuringUpgradeOfReleased(t *testing.T) {
-	onKubernetes(t, setup{released: true, machines: 5}, func(s *site) {
-		s.complete(s.tryReleased("replicas: 5"))
+func TestResizeDuringUpgradeOfPreviousRelease(t *testing.T) {
+	onKubernetes(t, setup{previous: true, machines: 5}, func(s *site) {
+		s.complete(s.tryPrevious("replicas: 5"))
 		s.awaitVoters(5)
 		clients := s.startWriters()
-		s.upgrade("maxClusterVersion: 3")
+		s.upgrade("maxClusterVersion: 6")
 		s.awaitVoters(3)
-		s.upgrade("maxClusterVersion: 3\nreplicas: 5")
+		s.upgrade("maxClusterVersion: 6\nreplicas: 5")
 		s.awaitVoters(5)
 		clients.expectUndisturbed()
 	})

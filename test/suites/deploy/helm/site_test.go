@@ -48,9 +48,9 @@ type setup struct {
 	speed    int
 	version  kube.Version
 	released bool // whether the test needs the chart and the image of 0.8.0
-	previous bool // or those of 0.9.0
+	previous bool // or those of 0.11.0
 
-	beforeTokens bool // or those of 0.10.0, which then take the place of 0.9.0
+	beforeTokens bool // or those of 0.10.0, which then take the place of 0.11.0
 }
 
 // onKubernetes runs a test in parallel with others, on a site that has the Secrets and the claim to which the values
@@ -65,7 +65,7 @@ func onKubernetes(t *testing.T, with setup, test func(*site)) {
 	current := imageOf(t, "../../../..", buildProgram())
 	var former kube.Image
 	build := buildPrevious
-	flag, tag := "-previous=", ":v0.9.0"
+	flag, tag := "-previous=", ":v0.11.0"
 	if with.released {
 		tier.Long(t) // as for every release but the last: see nodetest.BuildRelease
 		build = buildReleased
@@ -195,6 +195,11 @@ func (s *site) tryUpgrade(values string) error {
 
 func (s *site) releasedChart() *charts.Chart {
 	return loadChart(s.t, filepath.Join(*released, "deploy/helm/redoubt"))
+}
+
+// tryPrevious is helm upgrade --install with the chart and the image of 0.11.0.
+func (s *site) tryPrevious(values string) error {
+	return s.helm.Upgrade(s.manifest(loadChart(s.t, previousChartDir()), "image: {tag: v0.11.0}\n"+values))
 }
 
 // tryReleased is helm upgrade --install with the chart and the image of 0.8.0.

@@ -144,20 +144,29 @@ func TestDrainsKeepVotersApart(t *testing.T) {
 	})
 }
 
-// The release runs on fewer machines than the present chart requires of a new one.
 func TestNewVersionAndRollback(t *testing.T) {
+	onKubernetes(t, setup{previous: true}, func(s *site) {
+		// Without this value, the chart of 0.11.0 would let Kubernetes replace the young pods together in the rollback.
+		s.complete(s.tryPrevious(toVolume + "minReadySeconds: 0"))
+		clients := s.startWriters()
+		s.upgrade(toVolume + "maxClusterVersion: 6")
+		s.complete(s.helm.Rollback(1))
+		clients.expectUndisturbed()
+	})
+}
+
+// The release runs on fewer machines than the present chart requires of a new one.
+func TestOlderReleaseStopsAllPods(t *testing.T) {
 	onKubernetes(t, setup{released: true, machines: 2}, func(s *site) {
 		s.complete(s.tryReleased(toVolume))
 		s.awaitVoters(3)
-		clients := s.startWriters()
-		s.upgrade(toVolume + "maxClusterVersion: 3")
-		clients.expectUndisturbed()
-
-		during := s.startWriters()
-		s.complete(s.helm.Rollback(1))
-		during.stop() // the chart and the nodes of 0.8.0 do not protect an update
-		s.awaitVoters(3)
-		s.expectKeys(clients.soFar().keys)
+		keys := s.writeKeys()
+		expectNoRestart := s.watchRestarts()
+		s.expectError(s.tryUpgrade(toVolume), "replicas=0")
+		expectNoRestart()
+		s.upgradeToNoPods(toVolume)
+		s.upgrade(toVolume)
+		s.awaitHealed(keys)
 	})
 }
 
@@ -193,8 +202,8 @@ func TestRollbackRepairsStalledUpdate(t *testing.T) {
 
 func TestClusterVersionRisesWithoutLimit(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
-		s.upgrade("maxClusterVersion: 3")
-		isHeld := func() bool { return s.info(pod0, "raft_version") == "3" }
+		s.upgrade("maxClusterVersion: 6")
+		isHeld := func() bool { return s.info(pod0, "raft_version") == "6" }
 		s.eventually("the version is held", isHeld)
 		clients := s.startWriters()
 		s.upgrade("")
