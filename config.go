@@ -162,21 +162,6 @@ type Config struct {
 	// chosen copy has replaced the others, so all must be opened concurrently. A token is ignored an hour after
 	// its plan.
 	Recovery string
-	// RestoreTo restores the last state in Archive at or before this time, provided that all initial members are empty
-	// and specify the same time. It has no effect on a node with data, or once it has been used. Default: empty initial
-	// members that find their history in the archive do not start.
-	RestoreTo time.Time
-	// OverwriteTo is like RestoreTo, but also applies to nodes with data. Such a node waits until all members have been
-	// restarted with the same time, and moves its previous data to the set-aside subdirectory. A time in the future is
-	// rejected. A time that has already been restored or rejected is ignored; any other overrides RestoreTo.
-	OverwriteTo time.Time
-	// RestoreOver makes OverwriteTo default to RestoreTo.
-	//
-	// Deprecated: Use Recovery or OverwriteTo. If RestoreOver is left set, every later RestoreTo overwrites the data.
-	RestoreOver bool
-	// RestoreWithout lets a restore discard writes that precede the restore point and exist on a member but not in
-	// Archive. Each value acknowledges one such loss, as reported by the waiting nodes. Default: the restore waits.
-	RestoreWithout []string
 	// RestoreIdentities are the private keys for restoring an encrypted archive or backup. Each is the content of an
 	// age-keygen file.
 	RestoreIdentities []string
@@ -302,10 +287,6 @@ func (c Config) resolve() node.Config {
 		ArchiveRecipients:    c.ArchiveRecipients,
 		ArchiveNewLine:       c.ArchiveNewLine,
 		Recovery:             c.Recovery,
-		RestoreTo:            c.RestoreTo,
-		OverwriteTo:          c.OverwriteTo,
-		RestoreWithout:       c.RestoreWithout,
-		RestoreOver:          c.RestoreOver,
 		RestoreIdentities:    c.RestoreIdentities,
 		S3Endpoint:           c.S3Endpoint,
 		S3Region:             c.S3Region,

@@ -362,7 +362,7 @@ services:
     <<: *node
     profiles: [copy]
     restart: "no"
-    command: [--archive=, --archive-new-line=false, --restore-to=, --raft-advertise=copy:16379]
+    command: [--archive=, --archive-new-line=false, --raft-advertise=copy:16379]
     volumes: ["copy:/data", "archive:/archive:ro", *secret, *files, *identity]
 
 volumes:

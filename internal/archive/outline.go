@@ -38,7 +38,7 @@ func ReadOwner(ctx context.Context, store objectstore.Store, id ClusterID) (stri
 	return Outline{Line: line, Roster: roster}.Owner(), err
 }
 
-// Newest returns a restore time that selects the timeline's last state.
+// Newest returns the time of the timeline's last state.
 func (o Outline) Newest() time.Time {
 	return slices.MaxFunc([]time.Time{o.Created.Truncate(time.Millisecond), o.LastWrite, o.Base.Time},
 		time.Time.Compare)
@@ -157,7 +157,7 @@ func (all Outlines) Members() (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// Newest returns a restore time that selects the last state of every timeline that has served.
+// Newest returns the time of the last state of any timeline that has served.
 func (all Outlines) Newest() (newest time.Time) {
 	for _, o := range all {
 		if !o.NeverServed() && o.Newest().After(newest) {

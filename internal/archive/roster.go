@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"redoubt/internal/archive/objectstore"
 )
@@ -18,11 +17,6 @@ type Roster struct {
 	Index        uint64   `json:"index"`
 	Installation string   `json:"installation,omitempty"`
 	Members      []string `json:"members"` // the Raft addresses, sorted
-	// RestoreTo is the restore time in the running cluster's settings. It predates any later data loss, so it must not
-	// trigger a restore then.
-	RestoreTo time.Time `json:"restore_to,omitzero"`
-	// RefusedMoment is the last overwriting restore time that the cluster rejected, in Unix milliseconds.
-	RefusedMoment int64 `json:"refused_moment,omitempty"`
 }
 
 func rostersDir(line ClusterID) string { return line.String() + "/members/" }
@@ -41,17 +35,15 @@ func newestRoster(ctx context.Context, store objectstore.Store, line ClusterID) 
 	return Roster{}, nil
 }
 
-// RecordRoster stores a roster unless an equal or newer one exists. An empty Installation or RefusedMoment is inherited
-// from the previous roster. The caller need not set r.Format.
+// RecordRoster stores a roster unless an equal or newer one exists. An empty Installation is inherited from the
+// previous roster. The caller need not set r.Format.
 func (w *Writer) RecordRoster(ctx context.Context, r Roster) error {
 	stored, err := newestRoster(ctx, w.store, w.line)
 	if err != nil || stored.Index > r.Index {
 		return err
 	}
 	r.Installation = cmp.Or(r.Installation, stored.Installation)
-	r.RefusedMoment = cmp.Or(r.RefusedMoment, stored.RefusedMoment)
-	if r.Installation == stored.Installation && slices.Equal(r.Members, stored.Members) &&
-		r.RestoreTo.Equal(stored.RestoreTo) && r.RefusedMoment == stored.RefusedMoment {
+	if r.Installation == stored.Installation && slices.Equal(r.Members, stored.Members) {
 		return nil
 	}
 	r.Format = format

@@ -23,7 +23,6 @@ func (c *Config) answer(state inquiry.State) inquiry.Answer {
 		ClientTLSListen: c.ClientTLSListen,
 		Founders:        c.Cluster,
 		Installation:    c.Installation,
-		RestoreTo:       c.restoreTime(),
 		ArchiveAt:       c.Archive,
 	}
 	if c.Shards == nil || len(c.Shards.ShardOf) == 0 {
@@ -49,7 +48,6 @@ func (n *Node) answer() inquiry.Answer {
 	a.Parent = id.Parent
 	a.Restored = id.Restored
 	a.Quarantine = id.Quarantine
-	a.RefusedMoment = id.RefusedMoment
 	a.FreeBytes = uint64(max(n.space.Available(), 1))
 	n.answerMu.RLock()
 	defer n.answerMu.RUnlock()

@@ -37,9 +37,6 @@ func (c Config) archiveConfig() (a archiver.Config, err error) {
 	if a.Recipients, err = archive.ParseRecipients(c.ArchiveRecipients); err != nil {
 		return a, fmt.Errorf("archive: %w", err)
 	}
-	if _, err := c.acceptedLosses(); err != nil {
-		return a, err
-	}
 	switch {
 	case c.ArchiveLogBytes < archiveLogMin:
 		return a, fmt.Errorf("archive log bytes must be at least 1 MiB, not %d", c.ArchiveLogBytes)
@@ -47,10 +44,6 @@ func (c Config) archiveConfig() (a archiver.Config, err error) {
 		return a, fmt.Errorf("archive max bytes must be 0 or at least 1 MiB, not %d", c.ArchiveMaxBytes)
 	case c.Archive == "" && c.ArchiveNewLine:
 		return a, errors.New("a new timeline needs an archive")
-	case c.Archive == "" && !c.RestoreTo.IsZero():
-		return a, errors.New("a restore to Config.RestoreTo needs Config.Archive")
-	case c.Archive == "" && !c.OverwriteTo.IsZero():
-		return a, errors.New("a restore to Config.OverwriteTo needs Config.Archive")
 	case c.Archive == "":
 		return a, nil
 	}
@@ -89,7 +82,6 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	cfg.Rand = n.platform.rand
 	cfg.Logger = n.cfg.Logger.Named("archive")
 	cfg.Succession = n.succession()
-	cfg.RestoreTo = n.cfg.RestoreTo
 	cfg.SegmentBytes = n.platform.sizes.Segment
 	cfg.MergeParts = n.platform.sizes.MergeParts
 	cfg.ReplayBytes = n.platform.sizes.BaseReplay

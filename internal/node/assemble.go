@@ -459,7 +459,6 @@ func (n *Node) assemble(g *raftnode.Group, snapshots *snapshot.Store) []task {
 		heartbeat:     cfg.HeartbeatInterval,
 		refusesWrites: n.refusesWrites,
 		awaited:       n.restoreAwaits,
-		restore:       n.restoreSettings(),
 		machine:       cfg.Machine,
 		recent:        n.recent,
 	}

@@ -38,10 +38,6 @@ type Config struct {
 	SelfHeal          bool
 	Installation      string
 	Recovery          string
-	RestoreTo         time.Time
-	OverwriteTo       time.Time
-	RestoreOver       bool
-	RestoreWithout    []string
 	RestoreIdentities []string
 
 	RaftListen         string
@@ -107,8 +103,7 @@ type Config struct {
 	existing     bool   // see datadir.Options
 	clusterID    uint64 // see datadir.Options
 
-	spentMoment, refusedMoment int64   // see datadir.Options
-	renamedFrom                *string // see datadir.Options
+	renamedFrom *string // see datadir.Options
 
 	snapshotBurstBytes int64 // see raftnode.Config
 	diskUnit           int64 // see withVolumeDefaults
@@ -158,17 +153,15 @@ const (
 // dirOptions returns the identity expected in the data directory.
 func (c Config) dirOptions() datadir.Options {
 	return datadir.Options{
-		Root:          c.DataDir,
-		NodeID:        c.ID,
-		Cluster:       c.Cluster,
-		ShortOfSpace:  c.shortOfSpace,
-		Existing:      c.existing,
-		ClusterID:     c.clusterID,
-		SpentMoment:   c.spentMoment,
-		RefusedMoment: c.refusedMoment,
-		Installation:  c.Installation,
-		HasArchive:    c.Archive != "",
-		RenamedFrom:   c.renamedFrom,
+		Root:         c.DataDir,
+		NodeID:       c.ID,
+		Cluster:      c.Cluster,
+		ShortOfSpace: c.shortOfSpace,
+		Existing:     c.existing,
+		ClusterID:    c.clusterID,
+		Installation: c.Installation,
+		HasArchive:   c.Archive != "",
+		RenamedFrom:  c.renamedFrom,
 	}
 }
 

@@ -13,47 +13,31 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// watchLineage returns the lineage.Watch with which a starting node examines its archive and its home shard.
-func (s *starter) watchLineage() (*lineage.Watch, error) {
+// openArchive prepares what a starting node needs to read its archive and to ask its home shard.
+func (s *starter) openArchive() (err error) {
 	c := s.cfg
 	a, err := c.archiveConfig()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	cfg := lineage.Config{
-		Encrypts:     a.Recipients.Encrypts(),
+	s.lineage = &lineage.Watch{
 		Installation: c.Installation,
-		RestoreTo:    c.restoreTime(),
-		Over:         c.overwriteTime() != 0,
-		HasData:      s.mayOverwrite(),
-		Armed:        c.RestoreOver,
 		Founders:     append(slices.Collect(maps.Values(c.Cluster)), c.RaftAdvertise),
-		Ask:          askForData(s.agent),
 		Clock:        clock.Steady(),
-		Logger:       c.Logger.Named("archive"),
 	}
 	if a.Store != nil {
-		cfg.Location = c.env().Mount(a.Store)
-	}
-	if !cfg.HasData && !c.OverwriteTo.IsZero() {
-		cfg.Fallback = c.RestoreTo
-	}
-	cfg.Founders = slices.AppendSeq(cfg.Founders, maps.Values(s.found.Identity.Peers))
-	if s.settings.FounderID == 0 {
-		cfg.Joined = archive.ClusterID(s.found.Identity.ClusterID)
-	}
-	cfg.Recovery, err = c.RecoveryOptions()
-	if err != nil {
-		return nil, err
-	}
-	cfg.Identities, err = archive.ParseIdentities(c.RestoreIdentities)
-	if err != nil {
-		return nil, fmt.Errorf("read Config.RestoreIdentities: %w", err)
+		s.lineage.Location = c.env().Mount(a.Store)
 	}
 	if c.Shards != nil && len(c.Shards.ShardOf) > 0 {
-		cfg.AskHome = c.askHome
+		s.lineage.AskHome = c.askHome
 	}
-	return lineage.NewWatch(cfg), nil
+	s.keys.Encrypts = a.Recipients.Encrypts()
+	s.keys.Identities, err = archive.ParseIdentities(c.RestoreIdentities)
+	if err != nil {
+		return fmt.Errorf("read Config.RestoreIdentities: %w", err)
+	}
+	s.offline, err = c.RecoveryOptions()
+	return err
 }
 
 // succession returns archiver.Config.Succession.
@@ -76,10 +60,6 @@ func askForData(agent *inquiry.Agent) lineage.Ask {
 			return nil
 		}
 		for _, a := range agent.Ask(ctx, inquiry.Round{Raft: addrs}) {
-			restores := a.State == inquiry.Loading && a.AgentID != "" && a.ClusterID == 0
-			if restores || a.AgentID != "" && a.Self {
-				continue
-			}
 			switch a.State {
 			case inquiry.Absent, inquiry.Unreachable, inquiry.Empty, inquiry.Bootstrapping:
 			default:
@@ -87,7 +67,6 @@ func askForData(agent *inquiry.Agent) lineage.Ask {
 					Addr:      a.Addr,
 					Cluster:   archive.ClusterID(a.ClusterID),
 					HasLeader: a.Leader != 0,
-					Reads:     a.Holding != nil && (!a.Holding.Read || a.Holding.Logged.Cluster != 0),
 				})
 			}
 		}

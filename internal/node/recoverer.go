@@ -60,7 +60,9 @@ type recoverer struct {
 	founders  map[uint64]string // unlike cfg.Cluster, also set on a node that only joins
 	founderID uint64            // see start.Settings
 	nodeID    uint64            // of this node in the new cluster, unless an initial member has that ID
-	lineage   lineage.Config
+	location  objectstore.Store // of the archive, or nil
+	keys      lineage.Keys
+	opts      recovery.Options
 	survey    *survey
 	agent     *inquiry.Agent
 	ownCopy   func() history.Copy
@@ -198,7 +200,7 @@ func (r *recoverer) readArchive(ctx context.Context) (none lineage.Archive, _ er
 		defer cancel()
 	}
 	var err error
-	r.archives, err = lineage.ReadArchives(ctx, r.lineage.Location)
+	r.archives, err = lineage.ReadArchives(ctx, r.location)
 	if err != nil && !r.step.ArchiveUnseen {
 		return none, fmt.Errorf("the archive cannot be read: %w. If it is lost, run `redoubt recover --plan` again",
 			oneline.Error(err))
@@ -235,7 +237,7 @@ func (r *recoverer) describeSource(ctx context.Context, own lineage.Archive) (ke
 
 func (r *recoverer) readBackup(ctx context.Context, read func(*backup.Reader) error) error {
 	s3 := objectstore.S3Options{Endpoint: r.cfg.S3Endpoint, Region: r.cfg.S3Region}
-	return backup.ReadAt(ctx, r.step.Source.Location, s3, r.lineage.Identities, read)
+	return backup.ReadAt(ctx, r.step.Source.Location, s3, r.keys.Identities, read)
 }
 
 // awaitShards returns an error until the builders of the other shards are ready or done. A shard that went ahead would
@@ -259,22 +261,20 @@ func (r *recoverer) awaitShards(ctx context.Context) error {
 
 // build performs step 3.
 func (r *recoverer) build(ctx context.Context, keep history.Copy) error {
-	cfg := r.lineage
-	opts := cfg.Recovery
 	reservation := r.reservation()
 	build := func(old *datadir.Dir, root string) error {
-		cfg.Recovery = r.buildOptions(opts, root)
-		if err := r.fill(ctx, cfg, old); err != nil {
+		opts := r.buildOptions(root)
+		if err := r.fill(ctx, opts, old); err != nil {
 			return err
 		}
 		if len(reservation.Founders) > 0 {
-			if err := recovery.Reserve(cfg.Recovery, reservation); err != nil {
+			if err := recovery.Reserve(opts, reservation); err != nil {
 				return err
 			}
 		}
 		return r.confirm(ctx, keep, root)
 	}
-	setAside, err := datadir.FillOver(opts.FS, opts.Rand, opts.Root, opts.Now(), build)
+	setAside, err := datadir.FillOver(r.opts.FS, r.opts.Rand, r.opts.Root, r.opts.Now(), build)
 	if err != nil {
 		return err
 	}
@@ -286,7 +286,8 @@ func (r *recoverer) build(ctx context.Context, keep history.Copy) error {
 	return nil
 }
 
-func (r *recoverer) buildOptions(opts recovery.Options, root string) recovery.Options {
+func (r *recoverer) buildOptions(root string) recovery.Options {
+	opts := r.opts
 	kind := r.step.Source.Kind
 	opts.Root = root
 	opts.NodeID = r.nodeID
@@ -299,17 +300,17 @@ func (r *recoverer) buildOptions(opts recovery.Options, root string) recovery.Op
 }
 
 // fill creates a single-node cluster from the source.
-func (r *recoverer) fill(ctx context.Context, cfg lineage.Config, old *datadir.Dir) error {
+func (r *recoverer) fill(ctx context.Context, opts recovery.Options, old *datadir.Dir) error {
 	switch r.step.Source.Kind {
 	case history.FromArchive:
-		return lineage.RestoreStep(ctx, cfg, r.archives, r.choice, r.step)
+		return lineage.RestoreStep(ctx, opts, r.keys, r.archives, r.choice, r.step)
 	case history.FromBackup:
 		return r.readBackup(ctx, func(from *backup.Reader) error {
-			_, _, err := recovery.Restore(cfg.Recovery, from)
+			_, _, err := recovery.Restore(opts, from)
 			return err
 		})
 	}
-	return recovery.CopyDirectory(cfg.Recovery, old)
+	return recovery.CopyDirectory(opts, old)
 }
 
 // reservation returns the places of the new cluster: the initial members, except those that had been removed. A builder
@@ -351,7 +352,6 @@ func (r *recoverer) confirm(ctx context.Context, keep history.Copy, root string)
 		consent := r.step.Consent
 		consent.Choice = r.choice.ID()
 		consent.Expires = r.choice.Expires
-		consent.Overrides = r.cfg.spentMoment
 		consent.GivenUp = slices.Clone(consent.GivenUp)
 		id.Descent = keep.Bequeath(consent)
 		// The new cluster knows less about its source than the source did, so it may see gaps where the check saw none.
@@ -361,7 +361,6 @@ func (r *recoverer) confirm(ctx context.Context, keep history.Copy, root string)
 			}
 		}
 		id.Parent.RestoredTo = r.choice.At
-		id.SpentMoment = r.cfg.spentMoment
 		id.Installation = &r.cfg.Installation
 	})
 }

@@ -57,7 +57,6 @@ type reporter struct {
 	catchUp   *catchup.Tracker
 	versions  *versions
 	recent    *recentFaults
-	restore   nodeinfo.RestoreSettings
 	leading   func() bool
 	archive   func() nodeinfo.Archive
 	heartbeat time.Duration
@@ -173,7 +172,6 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.StuckEntry = r.stuckEntry()
 	s.Archive = g.archive
 	s.RestoreAwaits = r.awaited()
-	s.Restore = r.restore
 	s.StopAwaits = r.group.StopAwaits()
 	s.Health = r.group.Health()
 	s.Recent = r.recent.count()

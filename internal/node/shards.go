@@ -67,7 +67,7 @@ func (n *Node) applyAsShard(ctx context.Context, a link.Application) ([]byte, er
 // mapRequest replaces the cluster ID in a request that only reads the map. Release 0.8.0 rejects it.
 const mapRequest = "map"
 
-// askHome implements lineage.Config.AskHome.
+// askHome implements lineage.Watch.AskHome.
 func (c *Config) askHome(ctx context.Context) (m shard.Map, _ error) {
 	encoded, err := c.sendHome(ctx, []string{c.RaftAdvertise, mapRequest, hex(0), "0" + join.ShardSuffix, ""})
 	if err != nil {

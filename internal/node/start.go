@@ -42,14 +42,14 @@ const (
 // the node only relays clients to other nodes. It does not participate in Raft, so it neither votes nor acknowledges
 // entries.
 //
-// An initial member that is not strict (see start.Settings.Strict) waits for at most RequestTimeout, and then returns
-// an error describing what it was waiting for.
+// An initial member without SelfHeal waits for at most RequestTimeout, and then returns an error describing what it
+// was waiting for.
 func Prepare(cfg Config) (*Node, error) {
 	s, err := newStarter(cfg)
 	if err != nil {
 		return nil, errors.Join(err, cfg.closeListener())
 	}
-	s.settings.BoundedWait = !s.settings.Strict() && s.settings.FounderID != 0
+	s.settings.BoundedWait = !s.settings.SelfHeal && s.settings.FounderID != 0
 	return s.prepare(context.Background())
 }
 
@@ -94,29 +94,28 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 // empty one. Rejoining under the old identity breaks Raft, which assumes that a server never forgets its vote or its
 // log. The starter therefore looks for evidence before it acts, and maintains three invariants:
 //
-//   - A node never bootstraps a cluster if its directory, a peer or the archive shows an earlier one. A strict node
-//     (one that self-heals or restores) also waits while a configured peer or the archive is unreachable.
+//   - A node never bootstraps a cluster if its directory, a peer or the archive shows an earlier one. A node that
+//     self-heals also waits while a configured peer or the archive is unreachable.
 //   - A node that lost its Raft state returns only as a new incarnation, which does not vote until it has received a
 //     state whose membership includes it.
 //   - Existing data is never deleted. It is set aside, and only after the cluster has admitted the new incarnation or
-//     the restore has succeeded.
+//     the recovery has succeeded.
 //
 // An ordinary restart on a healthy directory skips the protocol (see start.NeedsAnswers): if the directory is stale,
 // peers reject it in the Raft handshake. In all other cases run repeats these steps:
 //
 //  1. Gather facts. The starter inspects the directory, surveys every address it knows (initial members, seeds, stored
-//     peers and nodes that recently dialled it) and, if it might bootstrap or restore, reads the archive.
+//     peers and nodes that recently dialled it) and, if it might bootstrap, reads the archive.
 //  2. Decide. start.Decide is a pure function of those facts, so that tests can enumerate its inputs. The starter
 //     itself only does the I/O.
 //  3. Publish. The starter updates the answer that this node gives to the surveys of other starting nodes.
-//  4. Act (start_act.go). The node resumes, bootstraps, joins, replaces a member or restores the archive, all of which
+//  4. Act (start_act.go). The node resumes, bootstraps, joins, replaces a member or builds a new cluster, all of which
 //     end the loop. If it has to wait, act returns notYet and the loop repeats after a backoff. A refusal is final.
 //
-// Unless they restore, strict initial members must agree on a cluster ID before Raft is available to them. The one with
-// the lowest node ID first listens for callersWait, in case members of an earlier cluster are dialling its address, and
-// then proposes an ID. Each initial member publishes the ID in step 3 and stores it only after the next survey has
-// found no other. Since publishing precedes surveying, at least one of two nodes with different IDs sees the other and
-// waits.
+// Self-healing initial members must agree on a cluster ID before Raft is available to them. The one with the lowest node
+// ID first listens for callersWait, in case members of an earlier cluster are dialling its address, and then proposes
+// an ID. Each initial member publishes the ID in step 3 and stores it only after the next survey has found no other.
+// Since publishing precedes surveying, at least one of two nodes with different IDs sees the other and waits.
 //
 // A crash at any point restarts the protocol from step 1. To join or replace a member, the node persists its new
 // incarnation before requesting admission. If it crashes or the reply is lost, it finds that incarnation in the
@@ -128,8 +127,8 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 // so that tools such as `redoubt recover` can work on it. For that reason enter inspects it again after taking the
 // lock, and starts over if it has changed.
 //
-// See recoverer for recovery tokens, start_restore.go for restore times, healing.go for how a running node
-// returns here, and rival.go for the checks that continue after startup.
+// See recoverer for recovery tokens, healing.go for how a running node returns here, and rival.go for the checks that
+// continue after startup.
 type starter struct {
 	given    Config // as passed by the application
 	cfg      Config // with defaults applied
@@ -140,15 +139,15 @@ type starter struct {
 	client  *join.Client
 	survey  *survey
 	lineage *lineage.Watch
+	keys    lineage.Keys
+	offline recovery.Options
 
-	found     datadir.Findings
-	history   lineage.Facts
-	archive   start.Archive // summarizes history for start.Decide
-	newID     uint64        // see start.Facts
-	announced uint64
-	incumbent sighting
-	log       logReading
-	holdings  []start.Holding
+	found      datadir.Findings
+	archive    start.Archive
+	archiveWhy error  // see lineage.Watch.Look
+	newID      uint64 // see start.Facts
+	announced  uint64
+	incumbent  sighting
 
 	choice       history.Choice
 	recovery     *history.Step // nil unless the node takes part in the choice
@@ -185,11 +184,7 @@ func newStarter(given Config) (*starter, error) {
 		ReplacesRedis: cfg.replacesRedis(),
 		Learner:       cfg.Learner,
 		SelfHeal:      cfg.SelfHeal,
-		Restore:       !cfg.restoreTime().IsZero(),
-		Over:          cfg.overwriteTime(),
 	}
-	s.settings.Future = s.settings.Over > cfg.env().Wall().Add(futureSlack).UnixMilli()
-	s.cfg.spentMoment = s.settings.Over
 	if !given.onlyJoins() {
 		s.settings.FounderID = cfg.ID
 	}
@@ -206,8 +201,8 @@ func (s *starter) prepare(ctx context.Context) (*Node, error) {
 		}
 		return prepareOn(s.cfg.platform(), s.cfg)
 	}
-	if s.mayOverwrite() || s.recovery != nil {
-		s.adoptRestoredRole(s.found.Identity)
+	if s.recovery != nil {
+		s.adoptRecoveredRole()
 	}
 	p := s.cfg.platform()
 	hasPeers := len(s.cfg.Cluster) > 1 || s.settings.HasSeeds || s.found.Identity.Others ||
@@ -242,14 +237,7 @@ func (s *starter) needsAnswers() bool {
 	}
 	s.adoptChoice()
 	dir := s.directory()
-	if s.settings.Future && s.settings.Over != 0 && dir.Condition != start.Empty && dir.Spent != s.settings.Over {
-		s.refuseRestoreTime()
-	}
 	dir.Requested = s.isDirRequested()
-	if s.settings.Restore && s.settings.Over == 0 && dir.Condition == start.Sound {
-		s.cfg.Logger.Info("Config.RestoreTo is ignored, because this node has data. To rewind the cluster, run " +
-			"`redoubt recover --plan --at TIME`")
-	}
 	return err == nil && (s.recovery != nil || start.NeedsAnswers(dir, s.settings))
 }
 
@@ -267,7 +255,7 @@ func (s *starter) describeDirectory() (err error) {
 	if s.describedDir != nil && *s.describedDir == dir {
 		return nil
 	}
-	s.described, err = recovery.Describe(s.lineage.Config().Recovery, s.found, s.recovery != nil || dir.Superseded)
+	s.described, err = recovery.Describe(s.offline, s.found, s.recovery != nil || dir.Superseded)
 	s.describedDir = &dir
 	return err
 }
@@ -319,13 +307,11 @@ func (s *starter) openAgent(peers *transport.TCP) (err error) {
 	if err != nil {
 		return err
 	}
-	s.history.At = s.cfg.restoreTime()
 	s.agent = inquiry.NewAgent(peers, s.cfg.Secrets, s.answer())
 	if s.cfg.Starting != nil {
 		s.cfg.Starting(s.agent)
 	}
 	s.survey = &survey{cfg: &s.cfg, founders: s.given.Cluster, settings: s.settings, agent: s.agent, client: s.client}
-	s.survey.moment = s.history.At
 	s.survey.seeksSuccessor = s.found.Identity.Superseded
 	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
 	if !s.directory().Foreign { // otherwise they are the members of the original
@@ -335,7 +321,7 @@ func (s *starter) openAgent(peers *transport.TCP) (err error) {
 		s.survey.add(slices.Concat(s.recovery.Members, s.recovery.Unseen)...)
 		s.survey.add(cmp.Or(s.recovery.Builder, s.settings.Addr))
 	}
-	s.lineage, err = s.watchLineage()
+	err = s.openArchive()
 	if err == nil && s.recovery != nil {
 		s.recoverer = s.newRecoverer()
 	}
@@ -361,13 +347,8 @@ func (s *starter) step(ctx context.Context) error {
 func (s *starter) answer() inquiry.Answer {
 	a := s.cfg.answer(inquiry.Empty)
 	a.NodeID = s.settings.FounderID
-	a.RestoreTo = s.history.At
 	a.Waiting = s.waitsFor
 	a.Archive = archiveNames[s.archive]
-	if s.settings.Restore {
-		a.Holding = new(s.holding())
-		a.Members = s.members()
-	}
 	a.FreeBytes = s.freeBytes
 	a.Copy = new(s.ownCopy())
 	a.Membership = s.described.Membership
@@ -378,8 +359,7 @@ func (s *starter) answer() inquiry.Answer {
 			a.Choice = s.choice.ID()
 		}
 		a.IsReady = s.recoverer.isReadyToBuild()
-	case s.mayOverwrite() && s.fate() == start.Overwritten:
-	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0 && !s.settings.Restore:
+	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0:
 		a.State = inquiry.Bad
 	case s.announced != 0:
 		a.State = inquiry.Bootstrapping
@@ -391,10 +371,6 @@ func (s *starter) answer() inquiry.Answer {
 // report publishes what the node is waiting for, and logs it at a limited rate.
 func (s *starter) report(why error) {
 	s.waitsFor = why.Error()
-	if s.mayOverwrite() {
-		s.waitsFor += " (the data of this node is untouched, and a start without " + s.cfg.overSettings() +
-			" resumes it)"
-	}
 	s.agent.Set(s.answer())
 	if errors.As(why, new(routine)) && time.Since(s.began) < routineWait {
 		return
@@ -416,7 +392,7 @@ func (s *starter) report(why error) {
 }
 
 const (
-	// callersWait is how long the first initial member of a strict bootstrap listens for members of an earlier cluster.
+	// callersWait is how long the first self-healing initial member listens for members of an earlier cluster.
 	// Such members redial every second.
 	callersWait = 1500 * time.Millisecond
 	// resumeWait, plus two election timeouts, is how long a node that could resume or refuse waits for a better option
@@ -431,7 +407,6 @@ const (
 // archiveNames are the values of inquiry.Answer.Archive.
 var archiveNames = []string{
 	start.ArchiveUnknown: "", start.ArchiveClean: "clean", start.ArchiveUsed: "used",
-	start.ArchiveRestorable: "restorable",
 }
 
 // gather returns the facts for one decision. It writes nothing.
@@ -467,7 +442,7 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	}
 	f.Listened = waited > callersWait
 	f.Overdue = s.settings.BoundedWait || waited > resumeWait+2*s.cfg.ElectionTimeout
-	if f.Dir.Condition == start.Restored && s.settings.Strict() {
+	if f.Dir.Condition == start.Restored && s.settings.SelfHeal {
 		f.Overdue = false
 	}
 	s.survey.own = f.Copy
@@ -481,25 +456,11 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	}
 	f.Incumbent = s.findIncumbent(ctx, f)
 	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
-	mayOverwrite := s.mayOverwrite() && !start.IsRefused(f.Dir.ClusterID, f.Peers)
-	if mayOverwrite ||
-		!hasCluster && f.Dir.Condition == start.Empty && (s.settings.FounderID != 0 || s.settings.Restore) {
+	if !hasCluster && f.Dir.Condition == start.Empty && s.settings.FounderID != 0 {
 		s.inspectArchive(ctx)
-		f.Settings.Restore = s.history.RestoreStatus != lineage.Unset // a new shard ignores the restore time
 	}
 	f.Archive = s.archive
-	f.Fate = s.fate()
-	if s.logIsUnread() && f.Fate != start.Kept && !hasCluster {
-		if err := s.readLog(); err != nil {
-			return f, err
-		}
-	}
-	if s.archive == start.ArchiveRestorable && s.settings.FounderID != 0 {
-		s.askHolders(ctx, s.roundLimit(waited))
-		f.Holdings = s.holdings
-		f.Accepted, err = s.cfg.acceptedLosses()
-	}
-	return f, err
+	return f, nil
 }
 
 func (s *starter) isDirRequested() bool {
@@ -511,7 +472,7 @@ func (s *starter) isDirRequested() bool {
 func (s *starter) roundLimit(waited time.Duration) time.Duration {
 	first := time.Second
 	switch {
-	case s.settings.Strict():
+	case s.settings.SelfHeal:
 	case s.settings.HasSeeds: // the first round may be the only one
 		first = 3 * time.Second
 	case s.given.RaftListener != nil: // the application may be holding the ports of nodes that it has yet to open
@@ -527,18 +488,7 @@ func (s *starter) inspectArchive(ctx context.Context) {
 		defer cancel()
 	}
 	defer s.logProgress(ctx, "still reading the archive")()
-	s.history = s.lineage.Look(ctx)
-	s.survey.moment = s.history.At
-	switch {
-	case s.history.RestoreStatus == lineage.Restorable:
-		s.archive = start.ArchiveRestorable
-	case s.history.State == lineage.None, s.history.State == lineage.Clean:
-		s.archive = start.ArchiveClean
-	case s.history.State == lineage.History, s.archive == start.ArchiveUsed: // remembered during an outage
-		s.archive = start.ArchiveUsed
-	default:
-		s.archive = start.ArchiveUnknown
-	}
+	s.archive, s.archiveWhy = s.lineage.Look(ctx)
 }
 
 // logProgress logs message periodically until stop is called.
@@ -561,10 +511,8 @@ func directoryFacts(found datadir.Findings) start.Directory {
 		NodeID:      id.NodeID,
 		Incarnation: id.Incarnation,
 		Pending:     found.Pending,
-		Refused:     id.RefusedMoment,
 		Superseded:  id.Superseded,
 	}
-	dir.Spent = cmp.Or(id.SpentMoment, id.Descent.Consent.Overrides, id.Parent.RestoredTo)
 	switch {
 	case found.Abandoned:
 		dir.Condition = start.Abandoned

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -30,24 +29,34 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 		if s.archive == start.ArchiveUnknown {
 			s.cfg.Logger.Warn("bootstrapping a cluster, although an earlier one cannot be ruled out: "+
 				"with --self-heal the node would wait",
-				zap.String("reason", s.history.Why))
+				zap.Error(s.archiveWhy))
 		}
 		s.cfg.existing = false
 		s.cfg.clusterID = d.ClusterID
 		return s.loadRedis(ctx)
 	case start.Join, start.TakePlace:
 		return s.enter(ctx, d)
-	case start.Restore:
-		return s.restore(ctx)
 	case start.Recover:
 		return s.recover(ctx)
 	case start.Wait:
-		if d.Reason.IsRoutine() && !s.settings.Restore {
+		if d.Reason.IsRoutine() {
 			return notYet{routine{s.explain(d)}}
 		}
 		return notYet{s.explain(d)}
 	}
 	return s.refusal(d)
+}
+
+// resume prepares to open the existing directory. It derives the node's identity again, because the directory may have
+// been restored or recovered while the node waited.
+func (s *starter) resume(alone bool) error {
+	if err := s.given.reserveInitialMembers(alone); err != nil {
+		return err
+	}
+	cfg, err := s.given.forStart()
+	s.cfg.ID = cfg.ID
+	s.cfg.Cluster = cfg.Cluster
+	return err
 }
 
 // loadRedis imports the data files of the Redis server that this node replaces, if any.
@@ -59,19 +68,6 @@ func (s *starter) loadRedis(ctx context.Context) error {
 	s.agent.Set(s.answer())
 	defer s.logProgress(ctx, "still loading the files of Redis")()
 	return s.cfg.LoadRedis(ctx)
-}
-
-func (s *starter) restore(ctx context.Context) error {
-	s.loggedAt = time.Time{} // bypass the log rate limit, since the restore may take a long time
-	s.report(errors.New("this node restores the archive: " + s.history.Why))
-	busy := s.answer()
-	busy.State = inquiry.Loading
-	s.agent.Set(busy)
-	defer s.logProgress(ctx, "still restoring the archive")()
-	if err := s.lineage.Restore(ctx); err != nil {
-		return notYet{err}
-	}
-	return s.given.reserveInitialMembers(false)
 }
 
 // enter joins an existing cluster or replaces one of its members. It persists a new incarnation, waits for the cluster
@@ -125,7 +121,6 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 		s.cfg.Logger.Warn("the content of the data directory was set aside", zap.String("path", setAside),
 			zap.Error(s.found.Damage))
 	}
-	s.inheritRestoreTime(witness)
 	message := "joined"
 	if d.Action == start.TakePlace {
 		message = "joined under an existing member's id"
@@ -207,25 +202,19 @@ func (s *starter) explain(d start.Decision) error {
 	case d.Reason == start.Occupied:
 		text = fmt.Sprintf("node %d still runs with its data at %s, or did within the last %v: %s",
 			d.Member.ID, s.incumbent.addr, incumbentGrace*s.cfg.ElectionTimeout, text)
-	case d.Reason == start.LosesWrites:
-		text += describeShortfalls(start.Shortfalls(s.holdings))
 	case d.Reason == start.IsCopy:
 		text = fmt.Sprintf("the installation was %q, and is now %q: %s", *s.found.Identity.Installation,
 			s.cfg.Installation, text)
-	case d.Reason == start.PeerReads, d.Reason == start.PeerHasData && a.Holding != nil && !a.Holding.Read:
-		text = strings.ReplaceAll(string(start.PeerReads), "{peer}", d.Peer.Addr)
 	case d.Reason == start.ArchiveObjects && s.settings.ReplacesRedis && s.archive == start.ArchiveUnknown:
-		text = "the archive may have newer data than Redis's files: " + s.history.Why
+		text = "the archive may have newer data than Redis's files: " + s.archiveWhy.Error()
 	case d.Reason == start.ArchiveObjects:
-		text = cmp.Or(s.history.Why, text)
+		text = s.archiveWhy.Error()
 	case a.Waiting != "" && (a.State == inquiry.Loading || d.Reason == start.NoLeader):
 		text = a.Addr + " reports: " + a.Waiting
 	case a.Err != nil:
 		text = fmt.Sprintf("%s (%s is %s: %v)", text, a.Addr, a.State, a.Err)
 	case errors.As(unreadable, new(*raftnode.VersionError)):
 		text = a.Addr + " reports: " + unreadable.Error()
-	case d.Reason == start.NotFirst && s.settings.Restore:
-		text += ": " + s.history.Why
 	case d.Reason == start.NoCluster && s.settings.HasSeeds:
 		text += ": Config.Join has to name one"
 	}

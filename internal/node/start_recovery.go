@@ -56,9 +56,19 @@ func (s *starter) adoptChoice() {
 	s.recovery = step
 	s.settings.SelfHeal = true
 	s.settings.BoundedWait = false
-	// The token overrides a restore time that has led nowhere, and spends it.
-	s.settings.Over = 0
-	s.settings.Restore = false
+}
+
+// adoptRecoveredRole derives the node's role in the new cluster from its configuration, since the stored node ID belongs
+// to the cluster being replaced.
+func (s *starter) adoptRecoveredRole() {
+	switch {
+	case s.given.ID == 0 && s.given.Founder():
+		s.cfg.ID = s.given.initialMemberID()
+		s.cfg.Cluster = s.given.Cluster
+		s.settings.FounderID = s.cfg.ID
+	case len(s.given.Cluster) == 0:
+		s.settings.FounderID = 0 // it has no reserved place, so it joins unless it builds
+	}
 }
 
 func (s *starter) newRecoverer() *recoverer {
@@ -69,7 +79,9 @@ func (s *starter) newRecoverer() *recoverer {
 		founders:  s.given.Cluster,
 		founderID: s.settings.FounderID,
 		nodeID:    cmp.Or(s.settings.FounderID, s.given.ID, s.found.Identity.NodeID, 1),
-		lineage:   s.lineage.Config(),
+		location:  s.lineage.Location,
+		keys:      s.keys,
+		opts:      s.offline,
 		survey:    s.survey,
 		agent:     s.agent,
 		ownCopy:   s.ownCopy,

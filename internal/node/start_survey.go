@@ -22,7 +22,6 @@ type survey struct {
 	cfg      *Config
 	founders map[uint64]string // unlike cfg.Cluster, also set on a node that only joins
 	settings start.Settings
-	moment   time.Time // see lineage.Facts.At
 	agent    *inquiry.Agent
 	client   *join.Client
 
@@ -193,8 +192,6 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 		Archive:     start.Archive(max(slices.Index(archiveNames, a.Archive), 0)),
 	}
 	p.FounderID = v.initialMemberAt(a)
-	p.SameRestoreTime = a.RestoreTo.Equal(v.moment)
-	p.Refused = a.RefusedMoment != 0 && a.RefusedMoment == v.settings.Over
 	switch p.State {
 	case start.Running:
 		view, err := v.view(a)
@@ -207,7 +204,7 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 		p.View = view
 		p.Differs = v.isForeign(a, view)
 	default:
-		p.Differs = !maps.Equal(a.Founders, v.cfg.Cluster) || a.Installation != v.cfg.Installation || !p.SameRestoreTime
+		p.Differs = !maps.Equal(a.Founders, v.cfg.Cluster) || a.Installation != v.cfg.Installation
 	}
 	return p
 }

@@ -1,6 +1,6 @@
 package settings
 
-const earlierRecovery = "See [earlier interfaces](recovery.md#earlier-interfaces)."
+const byToken = "run `redoubt recover --plan --at TIME`, and pass its token as --recovery"
 
 func (n *Node) archiveSettings() []Setting {
 	return []Setting{
@@ -51,31 +51,10 @@ func (n *Node) archiveSettings() []Setting {
 			Help:        "Carry out a choice from \"redoubt recover --plan\". Safe to leave set.",
 			More:        "See [recover a cluster](../guides/recover-a-cluster.md).",
 		},
-		{
-			Name:        "restore-to",
-			Value:       text(&n.restoreTo),
-			Placeholder: "TIME",
-			Help:        "Superseded by --recovery. If all initial members are empty, restore --archive to this time.",
-			More:        earlierRecovery,
-		},
-		{
-			Name:        "overwrite-to",
-			Value:       text(&n.overwriteTo),
-			Placeholder: "TIME",
-			Help:        "Superseded by --recovery. Like --restore-to, but also for nodes with data.",
-			More:        earlierRecovery,
-		},
-		{
-			Name:  "restore-over",
-			Value: yesNo(&n.Config.RestoreOver),
-			Help:  "Superseded by --recovery. While this is set, every new --restore-to overwrites data.",
-		},
-		{
-			Name:        "restore-without",
-			Value:       list(&n.Config.RestoreWithout),
-			Placeholder: "FROM/TO",
-			Help:        "Superseded by --recovery. Let a restore to a time discard this range of unarchived writes.",
-		},
+		removed("restore-to", Text, byToken),
+		removed("overwrite-to", Text, byToken),
+		removed("restore-over", Switch, byToken),
+		removed("restore-without", Text, byToken),
 		{
 			Name:        "restore-identity",
 			Value:       list(&n.restoreKeyFiles),

@@ -13,7 +13,6 @@ import (
 	"redoubt/internal/interop/redisconf"
 	"redoubt/internal/operator/client"
 	"redoubt/internal/operator/location"
-	"redoubt/internal/operator/moment"
 	"redoubt/internal/system/dial"
 	"redoubt/internal/system/memory"
 	"redoubt/internal/system/osenv"
@@ -56,8 +55,6 @@ type Node struct {
 	LogFormat  string
 
 	cluster         string
-	overwriteTo     string
-	restoreTo       string
 	restoreKeyFiles []string
 	autoSecretFile  string
 	peerFiles       wire.Files
@@ -123,18 +120,8 @@ func (n *Node) NodeConfig() (redoubt.Config, error) {
 // configureRestore reads the private keys only if a restore is requested, so that the files may be absent at other
 // times.
 func (n *Node) configureRestore(cfg *redoubt.Config) (err error) {
-	if n.restoreTo == "" && n.overwriteTo == "" && cfg.Recovery == "" {
+	if cfg.Recovery == "" {
 		return nil
-	}
-	if n.restoreTo != "" {
-		if cfg.RestoreTo, err = moment.ParseAbsolute(n.restoreTo); err != nil {
-			return fmt.Errorf("--restore-to: %w", err)
-		}
-	}
-	if n.overwriteTo != "" {
-		if cfg.OverwriteTo, err = moment.ParseAbsolute(n.overwriteTo); err != nil {
-			return fmt.Errorf("--overwrite-to: %w", err)
-		}
 	}
 	cfg.RestoreIdentities, err = n.RestoreKeys()
 	return err

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 
@@ -21,7 +22,7 @@ type Setting struct {
 	// PerNode is set if docker-compose.yml must not pass the variable on to all nodes, because the value differs
 	// between them or follows from the layout of that file.
 	PerNode bool
-	// Unlisted hides the setting from the help and the reference, because a similar one represents it.
+	// Unlisted hides the setting from the help and the reference, because it was removed or a similar one represents it.
 	Unlisted bool
 
 	Help string // plain sentences, for the help and the manual
@@ -125,6 +126,18 @@ func flagFor(d *dynamic.Setting, value Value) Setting {
 		s.Default = d.DefaultText
 	}
 	return s
+}
+
+// removed declares a setting that no longer exists. Templates may still pass it as empty or false; any other value is
+// an error that names the replacement.
+func removed(name string, kind Kind, replacement string) Setting {
+	refuse := func(text string) (string, error) {
+		if text != "" && switchWords[strings.ToLower(text)] != "no" {
+			return "", errors.New("this setting was removed. Delete it. To get its effect, " + replacement)
+		}
+		return text, nil
+	}
+	return Setting{Name: name, Value: Value{Kind: kind, set: refuse}, Unlisted: true, Help: "Removed."}
 }
 
 func (s Setting) shownAs(placeholder, otherwise string) Setting {

@@ -70,8 +70,6 @@ func TestFind(t *testing.T) {
 		"clock-skew, node 1":           func(f *Facts) { f.Status.ClockSkewMS = -3000 },
 		"snapshot-failing, node 1":     func(f *Facts) { f.Status.LastSnapshotOK = false },
 		"certificate-expiring, node 1": func(f *Facts) { f.Certificates["ca.pem"] = f.Now },
-		"restore-armed, node 1":        func(f *Facts) { f.Status.Restore.Armed = true },
-		"restore-refused, node 1":      func(f *Facts) { f.Status.Restore.Refused = true },
 		"restore-waiting":              func(f *Facts) { f.Status.RestoreAwaits = "node 3" },
 		"versions-differ":              func(f *Facts) { f.Status.Members[1].Version = 4 },
 		"disk-full":                    func(f *Facts) { f.Status.Space = "low" },

@@ -24,8 +24,6 @@ const (
 	historyUnverified   Name = "history-unverified"
 	Superseded          Name = "superseded"
 	restoreWaiting      Name = "restore-waiting"
-	restoreArmed        Name = "restore-armed"
-	restoreRefused      Name = "restore-refused"
 	healingStalled      Name = "healing-stalled"
 	healingLimit        Name = "healing-limit"
 	versionsDiffer      Name = "versions-differ"
@@ -123,10 +121,6 @@ var Catalog = map[Name]Kind{
 		planRemedy),
 	restoreWaiting: critical("A restored cluster is not serving keys yet.",
 		"Provide what it waits for: see docs/guides/recover-a-cluster.md."),
-	restoreArmed: warning("The deprecated --restore-over is set, so any new --restore-to overwrites the data.",
-		"Remove --restore-over. Use redoubt recover --plan to restore over data."),
-	restoreRefused: warning("Nothing was restored, because the requested time was in the future.",
-		"Check its time zone. Correct or remove --overwrite-to."),
 	healingStalled: warning("A healed voter has not regained its vote for 15 minutes.",
 		"Read its log. Send RAFT REMOVE if it is gone for good."),
 	healingLimit: warning("The node has healed too often, and will stay down if it loses data again.",

@@ -166,8 +166,6 @@ func (f *finder) checkNode() {
 	skew := time.Duration(s.ClockSkewMS) * time.Millisecond
 	f.add(skew.Abs() >= clockSkewMax, clockSkew, self, "This node's clock is off by %v.", skew.Round(time.Second))
 	f.add(!s.LastSnapshotOK, snapshotFailing, self, "The last snapshot of this node failed.")
-	f.add(s.Restore.Armed, restoreArmed, self, "Any new --restore-to would overwrite this node's data.")
-	f.add(s.Restore.Refused, restoreRefused, self, "This node has refused to restore a time in the future.")
 	for _, id := range slices.Sorted(maps.Keys(f.Stalled)) {
 		f.add(true, shardLinkStalled, self, "Shard %d does not answer this node at %s.", id, f.Stalled[id])
 	}

@@ -93,20 +93,13 @@ type Consent struct {
 	// Choice is the ID of the Choice that has built the cluster, or 0 after `redoubt recover`.
 	Choice uint32 `json:"i,omitempty"`
 	// Expires is that of the Choice, or of one planned when the cluster was built. It orders the two among others.
-	Expires int64 `json:"e,omitempty"`
-	// Overrides is the overwriting restore time that was set beside the Choice, and must never be restored.
-	Overrides int64    `json:"o,omitempty"`
-	Replaces  []uint64 `json:"r,omitempty"` // the clusters whose members the new one takes over
-	GivenUp   []Bound  `json:"g,omitempty"`
+	Expires  int64    `json:"e,omitempty"`
+	Replaces []uint64 `json:"r,omitempty"` // the clusters whose members the new one takes over
+	GivenUp  []Bound  `json:"g,omitempty"`
 	// Separate is set if the cluster was built from a copy, and leaves the original and its archive alone.
 	Separate bool `json:"s,omitempty"`
 	// RenamedFrom is the former name of the installation, which the archive may still show.
 	RenamedFrom string `json:"n,omitempty"`
-}
-
-// IsOverriding reports whether Overrides is the given restore time.
-func (c Consent) IsOverriding(at time.Time) bool {
-	return c.Overrides != 0 && c.Overrides == at.UnixMilli()
 }
 
 // Bound gives up the writes of a branch up to an index and a time.

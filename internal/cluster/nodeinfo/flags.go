@@ -20,11 +20,7 @@ var flagNames = strings.NewReplacer(
 	"Config.SelfHeal", "--self-heal",
 	"Config.Installation", "--installation",
 	"Config.Recovery", "--recovery",
-	"Config.RestoreTo", "--restore-to",
 	"Config.RestoreIdentities", "--restore-identity",
 	"Config.ArchiveNewLine", "--archive-new-line",
-	"Config.OverwriteTo", "--overwrite-to",
-	"Config.RestoreWithout", "--restore-without",
-	"Config.RestoreOver", "--restore-over",
 	"Config.Archive", "--archive",
 )

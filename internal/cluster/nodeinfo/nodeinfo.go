@@ -134,7 +134,6 @@ type Status struct {
 	PowerWait  string // why a power failure leaves this node without a leader, or ""
 	Unverified bool   // this node was away for too long to check the history of its leader
 	Outdated   bool   // the state did not answer in time, so FSM has the last known statistics
-	Restore    RestoreSettings
 	Recent     Recent
 	// Queued and Dropped count the costly requests that are waiting, and those whose clients have given up.
 	Queued, Dropped uint64
@@ -163,12 +162,6 @@ type Status struct {
 
 // RoleLeader is the Role of the leader in Status and View.
 const RoleLeader = "leader"
-
-// RestoreSettings describes problems with the settings for restoring over existing data.
-type RestoreSettings struct {
-	Armed   bool // the deprecated switch is set
-	Refused bool // the restore time was in the future
-}
 
 // RecentWindow is the period that Recent covers.
 const RecentWindow = 5 * time.Minute

@@ -59,12 +59,11 @@ type Config struct {
 	Disk func(context.Context) (Disk, error)
 
 	Installation string
-	RestoreTo    time.Time // see archive.Roster
 	// Succession lets a restored cluster start a timeline without NewLine once its parent has stopped. It may be nil.
 	Succession *lineage.Succession
 
 	// LacksMajority reports whether a restored cluster is still waiting for its initial members. Such a cluster may
-	// never serve, so it must not fork the archive or spend the restore time yet. It may be nil.
+	// never serve, so it must not fork the archive yet. It may be nil.
 	LacksMajority func() bool
 	// Shard returns the number of the node's shard, which selects a part of Store, or 0 without sharding. It may be
 	// nil.

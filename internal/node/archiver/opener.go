@@ -607,13 +607,7 @@ func (o *opener) recordRoster(ctx context.Context, s raftnode.Status) error {
 	if o.roster != nil && slices.Equal(members, o.roster.Members) {
 		return nil
 	}
-	roster := archive.Roster{
-		Index:         s.Applied,
-		Installation:  o.cfg.Installation,
-		Members:       members,
-		RestoreTo:     o.cfg.RestoreTo,
-		RefusedMoment: o.id.RefusedMoment,
-	}
+	roster := archive.Roster{Index: s.Applied, Installation: o.cfg.Installation, Members: members}
 	if err := o.writer.RecordRoster(ctx, roster); err != nil {
 		return err
 	}

@@ -98,10 +98,9 @@ type Identity struct {
 	Quarantine *Quarantine `json:"hold,omitempty"`
 	// HasLine is set once a restored node has opened its cluster's timeline in an archive.
 	HasLine bool `json:"has_line,omitempty"`
-	// SpentMoment is the last overwriting restore time, in Unix milliseconds, with which the node has run. Later
-	// startups with the same setting ignore it without consulting the archive.
-	SpentMoment int64 `json:"spent_moment,omitempty"`
-	// RefusedMoment is the last overwriting restore time that was rejected for being in the future.
+	// These times keep release 0.11.0 from acting on --overwrite-to again. They must survive, in case a rollback brings
+	// back both that release and its settings.
+	SpentMoment   int64 `json:"spent_moment,omitempty"`
 	RefusedMoment int64 `json:"refused_moment,omitempty"`
 	// ArchiveDir is the last directory in which the node has opened an archive. If that directory is empty, its volume
 	// is probably not mounted.
@@ -158,8 +157,6 @@ type Options struct {
 	// ShortOfSpace removes the snapshots, which may pin the space that the node needs in order to start.
 	ShortOfSpace bool
 
-	SpentMoment, RefusedMoment int64 // each is stored in the identity, unless it is 0
-
 	Installation string
 	HasArchive   bool
 	RenamedFrom  *string // set if the operator has confirmed that Installation is a new name of the same cluster
@@ -208,12 +205,6 @@ func Open(fs vfs.FS, rand func() uint64, opts Options) (*Dir, error) {
 	err = d.identify(opts)
 	if err == nil && opts.ShortOfSpace {
 		err = errors.Join(d.empty(SnapshotDir), d.empty(IncomingDir))
-	}
-	if err == nil && opts.SpentMoment != 0 && opts.SpentMoment != d.id.SpentMoment {
-		err = d.amend(func(id *Identity) { id.SpentMoment = opts.SpentMoment })
-	}
-	if err == nil && opts.RefusedMoment != 0 {
-		err = d.amend(func(id *Identity) { id.RefusedMoment = opts.RefusedMoment })
 	}
 	d.installation = &opts.Installation
 	if err == nil && opts.RenamedFrom != nil {

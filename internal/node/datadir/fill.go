@@ -10,9 +10,10 @@ import (
 	"redoubt/internal/storage/atomicfile"
 )
 
-// Restoration is what an automatically restored cluster records in its archive timeline. It is zero for other clusters.
+// Restoration is what a rewound cluster records in its archive timeline. Only releases up to 0.11.0 set the fields after
+// RestoredTo.
 type Restoration struct {
-	RestoredTo int64 `json:"restored_to,omitempty"` // the restore time in Unix milliseconds
+	RestoredTo int64 `json:"restored_to,omitempty"` // the last millisecond that was kept, in Unix time
 	// The cluster that was in service last, which need not be the parent.
 	Supersedes   uint64 `json:"supersedes,omitempty"`
 	Installation string `json:"installation,omitempty"`

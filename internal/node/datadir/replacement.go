@@ -177,9 +177,6 @@ func (d *Dir) SetParent(parent Parent, descent history.Descent) {
 	d.id.Descent = descent
 }
 
-// SetSpentMoment sets Identity.SpentMoment during a restore.
-func (d *Dir) SetSpentMoment(moment int64) { d.id.SpentMoment = moment }
-
 // FinishRestore makes the directory usable. It writes the identity last, so no node starts on a partial directory.
 func (d *Dir) FinishRestore() error {
 	if err := d.SetCurrentState(FirstState); err != nil {

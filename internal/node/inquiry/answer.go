@@ -6,12 +6,10 @@ package inquiry
 import (
 	"encoding/json"
 	"fmt"
-	"time"
 
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/join"
-	"redoubt/internal/node/start"
 	"redoubt/internal/redis/resp"
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
@@ -58,7 +56,6 @@ type Answer struct {
 	ClientTLSAddr string            `json:"client_tls_addr,omitempty"`
 	Founders      map[uint64]string `json:"founders,omitempty"`
 	Installation  string            `json:"installation,omitempty"`
-	RestoreTo     time.Time         `json:"restore_to,omitzero"` // or Config.OverwriteTo
 
 	// Where it listens for clients. The advertised addresses may be meant for another network.
 	ClientListen    string `json:"client_listen,omitempty"`
@@ -72,8 +69,6 @@ type Answer struct {
 	Restored    bool                `json:"restored,omitempty"` // the directory itself was restored or recovered
 	Quarantine  *datadir.Quarantine `json:"hold,omitempty"`     // inherited by joining nodes
 
-	RefusedMoment int64 `json:"refused_moment,omitempty"` // see datadir.Identity
-
 	// What a running node knows about its cluster. A waiting node may send the Membership of its directory.
 	Membership []byte `json:"membership,omitempty"` // as of Index, or of a later entry
 	Index      uint64 `json:"index,omitempty"`
@@ -86,11 +81,6 @@ type Answer struct {
 	// A starting node's archive state, and what it is waiting for.
 	Archive string `json:"archive,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
-
-	// Set while waiting for a restore: the history that the node holds, and the Raft addresses found in its archive and
-	// its directory.
-	Holding *start.Holding `json:"holding,omitempty"`
-	Members []string       `json:"members,omitempty"`
 
 	// Releases up to 0.10.0 send none of the following.
 	Copy *history.Copy `json:"copy,omitempty"` // use Data

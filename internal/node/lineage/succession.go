@@ -1,7 +1,6 @@
 package lineage
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +26,6 @@ type Sighting struct {
 	Addr      string
 	Cluster   archive.ClusterID // 0 if not reported
 	HasLeader bool
-	Reads     bool // it is waiting to restore, and has yet to find its cluster in the archive
 }
 
 // Ask queries the nodes at the given Raft addresses, omitting those that are absent or empty.
@@ -73,9 +71,6 @@ type idleTimer struct {
 	last    archive.Outlines
 	since   time.Duration
 	written bool
-
-	writtenSince *time.Duration // the first of the changes that hasSeenWriter is counting
-	sawWriter    bool
 }
 
 // observe records a listing, and returns nil once the archive has been idle for QuietPeriod.
@@ -93,24 +88,6 @@ func (s *idleTimer) observe(lines archive.Outlines, now time.Duration) error {
 	}
 	return ErrWatching
 }
-
-// hasSeenWriter reports whether the archive has ever kept changing for the given time. idleErr is the last result of
-// observe. The answer is final, so that a copy cannot take over the archive when the original next pauses.
-func (s *idleTimer) hasSeenWriter(idleErr error, atLeast time.Duration) bool {
-	if !errors.Is(idleErr, errWritten) {
-		s.excuseWrites()
-		return s.sawWriter
-	}
-	s.writtenSince = cmp.Or(s.writtenSince, new(s.since))
-	s.sawWriter = s.sawWriter || s.since-*s.writtenSince >= atLeast
-	return s.sawWriter
-}
-
-// restart discards all observations, but not the verdict of hasSeenWriter.
-func (s *idleTimer) restart() { *s = idleTimer{sawWriter: s.sawWriter} }
-
-// excuseWrites makes hasSeenWriter disregard the changes so far.
-func (s *idleTimer) excuseWrites() { s.writtenSince = nil }
 
 // ReadOutlines returns the outlines of the archive in a store.
 func ReadOutlines(ctx context.Context, store objectstore.Store) (archive.Outlines, error) {
@@ -145,7 +122,7 @@ func (s *Succession) Check(ctx context.Context, lines archive.Outlines, now time
 		return s.isCopy
 	}
 	idleErr := s.idle.observe(lines, now)
-	if s.idle.hasSeenWriter(idleErr, 0) {
+	if errors.Is(idleErr, errWritten) {
 		s.isCopy = idleErr
 		return s.isCopy
 	}

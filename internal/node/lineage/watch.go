@@ -3,174 +3,65 @@ package lineage
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"go.uber.org/zap"
-
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/recovery"
 	"redoubt/internal/node/start"
 	"redoubt/internal/shard"
-	"redoubt/internal/system/await"
 )
 
-const (
-	// lookInterval is the minimum time between reads of a non-empty archive. Object stores charge per request.
-	lookInterval = 2 * time.Second
-	// retryMin and retryMax bound the backoff after a failed restore. Each attempt may download the whole state.
-	retryMin, retryMax = 5 * time.Second, 10 * time.Minute
-)
+// lookInterval is the minimum time between reads of a non-empty archive. Object stores charge per request.
+const lookInterval = 2 * time.Second
 
-// Config describes a node that is empty, or that may restore over its data.
-type Config struct {
+// Watch tells an empty initial member whether its archive or its home shard shows an earlier cluster. It is not safe for
+// concurrent use.
+type Watch struct {
 	Location     objectstore.Store // nil: the node has no archive
-	Encrypts     bool              // the node has recipients
 	Installation string
-	RestoreTo    time.Time
-	Over         bool      // the restore may replace data, and covers all shards
-	Fallback     time.Time // replaces a RestoreTo that is left from an earlier restore, and turns Over off
-	Armed        bool      // the deprecated RestoreOver is set, so any new restore time overwrites data
-	HasData      bool      // the node has a directory that the restore may replace
-	Identities   archive.Identities
-	Recovery     recovery.Options
-
 	// Founders are the Raft addresses of the initial members, or of the single node.
 	Founders []string
-	// Joined is the cluster in the directory of a node that only joins, or 0. Such a node may belong to any shard
-	// without having AskHome.
-	Joined archive.ClusterID
 	// AskHome returns the map of the home shard, which is zero while sharding is off. It is nil unless the node is to
 	// be part of another shard.
 	AskHome func(context.Context) (shard.Map, error)
-	Ask     Ask
 	Clock   func() time.Duration // monotonic
-	Logger  *zap.Logger
-}
 
-// Watch observes the archive of an empty node. It is not safe for concurrent use.
-type Watch struct {
-	cfg Config
-
-	facts    Facts
+	state    start.Archive
+	why      error
 	nextLook time.Duration
-	own      part
-	others   []part
-	idle     idleTimer
-	target   recovery.Target // zero until computed for the current own.lines
-	archived start.Mark      // the last write up to target
-	listed   bool            // the store has answered
-	members  []string        // found by replay, for a timeline without a roster
-
-	failure error
-	backoff await.Backoff
 }
 
-// NewWatch returns a Watch. It does not access the object store.
-func NewWatch(cfg Config) *Watch { return &Watch{cfg: cfg} }
-
-// Config returns the configuration of the Watch.
-func (w *Watch) Config() Config { return w.cfg }
-
-// Look returns the current facts. It writes nothing, and may be called as often as the caller likes.
-func (w *Watch) Look(ctx context.Context) Facts {
-	if w.facts.State != History || w.cfg.Clock() >= w.nextLook {
-		w.refresh(ctx)
-	}
-	return w.facts
-}
-
-func (w *Watch) refresh(ctx context.Context) {
-	state, err := w.read(ctx)
-	w.fallBack(w.isSpent(w.cfg.RestoreTo))
-	f := Facts{State: state}
-	// A new shard may have inherited the setting from an earlier restore. The home shard has confirmed that it has
-	// nothing to restore.
-	isNewShard := w.cfg.AskHome != nil && state == Clean
-	if !w.cfg.RestoreTo.IsZero() && !isNewShard {
-		f.RestoreStatus = Blocked
-	}
-	switch {
-	case err != nil:
-		f.Why = oneline.Error(err).Error()
-		w.idle.restart() // an outage may also have silenced the writers
-	case state == History:
-		f = w.describeHistory(ctx)
-	case f.RestoreStatus == Blocked:
-		f.Why = "a restore time is set, but Config.Archive has no history of this cluster: correct the " +
-			"location, or remove the time to bootstrap an empty cluster"
-	}
-	f.At = w.cfg.RestoreTo
-	f.Holding = w.holding()
-	f.Holding.Read = w.listed || state == Clean
-	f.Members = append(w.allLines().Heads().Members(), w.members...)
-	w.facts = f
-	w.nextLook = w.cfg.Clock() + lookInterval
-}
-
-// fallBack switches to Config.Fallback if RestoreTo is spent, or predates every timeline so that this cannot be
-// checked.
-func (w *Watch) fallBack(spent bool) {
-	lines := w.allLines()
-	covers := func(line archive.Outline) bool { return !line.Created.After(w.cfg.RestoreTo) }
-	if w.cfg.Over && !w.cfg.Fallback.IsZero() && len(lines) > 0 && (spent || !slices.ContainsFunc(lines, covers)) {
-		w.cfg.RestoreTo = w.cfg.Fallback
-		w.cfg.Over = false
-		w.target = recovery.Target{}
-	}
-}
-
-// read updates own and others. On error, the state is Unknown or History.
-func (w *Watch) read(ctx context.Context) (State, error) {
-	if w.cfg.Location == nil && w.cfg.AskHome == nil {
-		return None, nil
+// Look returns the state of the archive, and an explanation unless that is start.ArchiveClean. It may be called as often
+// as the caller likes.
+func (w *Watch) Look(ctx context.Context) (state start.Archive, why error) {
+	if w.state == start.ArchiveUsed && w.Clock() < w.nextLook {
+		return w.state, w.why
 	}
 	id, state, err := w.identify(ctx)
-	if state != History {
-		return state, err
+	if state == start.ArchiveUsed {
+		err = cmp.Or(err, w.describeHistory(ctx, id))
 	}
-	// Read the archive even if the home shard is unreachable, because its restore waits for this shard's holdings.
-	return History, cmp.Or(err, w.readShard(ctx, id))
-}
-
-func (w *Watch) readShard(ctx context.Context, id shard.ID) error {
-	parts, err := w.readParts(ctx)
-	if err != nil {
-		return fmt.Errorf("there was an earlier cluster, and its archive %s cannot be read: %w", w.cfg.Location, err)
+	if state != start.ArchiveUnknown || w.state != start.ArchiveUsed { // an outage does not undo the evidence
+		w.state = state
 	}
-	for _, p := range parts {
-		if w.cfg.AskHome == nil && slices.Contains(p.lines.Clusters(), w.cfg.Joined) {
-			id = max(id, p.shard) // a removed shard at the same addresses may have had the same cluster ID
-		}
-	}
-	i := slices.IndexFunc(parts, func(p part) bool { return p.shard == id })
-	switch {
-	case i < 0 && id == shard.Home:
-		return fmt.Errorf("%s has the archives of other shards, but none of the home shard: restore a backup, or "+
-			"choose an empty Config.Archive", w.cfg.Location)
-	case i < 0:
-		return fmt.Errorf("these nodes were shard %d, which has no archive: bring back its data directories, "+
-			"restore a backup, or give up its keys with SHARD REPAIR LOST %[1]d", id)
-	}
-	if !parts[i].lines.EndLike(w.own.lines) {
-		w.target = recovery.Target{}
-		w.backoff.RetryAt = 0
-	}
-	w.own = parts[i]
-	w.others = slices.Delete(parts, i, i+1)
-	return nil
+	w.why = oneline.Error(err)
+	w.nextLook = w.Clock() + lookInterval
+	return w.state, w.why
 }
 
 // identify finds out whether there was an earlier cluster, and which shard it was.
-func (w *Watch) identify(ctx context.Context) (shard.ID, State, error) {
-	if w.cfg.AskHome != nil {
+func (w *Watch) identify(ctx context.Context) (shard.ID, start.Archive, error) {
+	switch {
+	case w.AskHome != nil:
 		return w.identifyShard(ctx)
+	case w.Location == nil:
+		return 0, start.ArchiveClean, nil
 	}
-	store := objectstore.Timed(w.cfg.Location)
+	store := objectstore.Timed(w.Location)
 	found, err := archive.HasLines(ctx, store)
 	if err == nil && !found {
 		var shards []uint32
@@ -178,151 +69,81 @@ func (w *Watch) identify(ctx context.Context) (shard.ID, State, error) {
 		found = len(shards) > 0
 	}
 	if found {
-		return shard.Home, History, nil
+		return shard.Home, start.ArchiveUsed, nil
 	}
 	state, err := w.judgeEmpty(err)
 	return shard.Home, state, err
 }
 
+// identifyShard implements identify for a shard other than the home shard. Its number was lost with its state, so it is
+// matched by address.
+func (w *Watch) identifyShard(ctx context.Context) (shard.ID, start.Archive, error) {
+	home, silence := w.AskHome(ctx)
+	if silence != nil {
+		silence = fmt.Errorf("the home shard has not said whether these nodes were a shard before: %w", silence)
+	}
+	for _, s := range home.Shards {
+		if s.ID != shard.Home && !s.Joining && w.hasInitialMember(s.Peers) { // a joining shard has never had keys
+			return s.ID, start.ArchiveUsed, nil
+		}
+	}
+	archives, err := outlineArchives(ctx, w.Location)
+	for _, a := range archives {
+		id := shard.ID(a.Shard)
+		switch listed := home.Shard(id); {
+		case id == shard.Home || !w.hasInitialMember(a.Lines.Heads().Members()):
+		case silence != nil:
+			return id, start.ArchiveUsed, silence
+		case id > home.LastID:
+			return id, start.ArchiveUsed, fmt.Errorf("these nodes were shard %d, which the home shard does not know, "+
+				"as after a restore to an earlier time. To bootstrap a new shard, move %s away", id, a.Store)
+		case listed != nil && !listed.Joining: // the map of a restored home shard may have older addresses
+			return id, start.ArchiveUsed, nil
+		}
+	}
+	if silence != nil {
+		return 0, start.ArchiveUnknown, silence
+	}
+	state, err := w.judgeEmpty(err)
+	return 0, state, err
+}
+
+func (w *Watch) hasInitialMember(addrs []string) bool {
+	return slices.ContainsFunc(addrs, func(addr string) bool { return slices.Contains(w.Founders, addr) })
+}
+
 // judgeEmpty returns the state after a listing that has found no history, or has failed.
-func (w *Watch) judgeEmpty(err error) (State, error) {
-	if dir, isDir := w.cfg.Location.(interface{ CheckWritable() error }); isDir && err == nil {
+func (w *Watch) judgeEmpty(err error) (start.Archive, error) {
+	if dir, isDir := w.Location.(interface{ CheckWritable() error }); isDir && err == nil {
 		err = dir.CheckWritable()
 	}
 	if err != nil {
-		return Unknown, fmt.Errorf("the archive %s cannot be listed, and may have an earlier cluster: %w",
-			w.cfg.Location, err)
+		return start.ArchiveUnknown, fmt.Errorf("the archive %s cannot be listed, and may have an earlier cluster: %w",
+			w.Location, err)
 	}
-	return Clean, nil
+	return start.ArchiveClean, nil
 }
 
-func (w *Watch) describeHistory(ctx context.Context) Facts {
-	w.findLostShards(ctx)
-	f := Facts{State: History, LastWrite: w.lastWrite()}
-	for _, id := range w.own.lines.Clusters() {
-		f.Clusters = append(f.Clusters, uint64(id))
+// describeHistory tells the operator what is left of a shard, and what to do about it.
+func (w *Watch) describeHistory(ctx context.Context, id shard.ID) error {
+	archives, err := outlineArchives(ctx, w.Location)
+	if err != nil {
+		return fmt.Errorf("there was an earlier cluster, and its archive %s cannot be read: %w", w.Location, err)
 	}
-	last := formatRestoreTime(f.LastWrite)
-	chosen := formatRestoreTime(w.cfg.RestoreTo)
-	f.Why = fmt.Sprintf("the archive %s has an earlier cluster, and was last written at %s", w.own.store, last)
-	setting := "Config.RestoreTo"
-	if w.cfg.HasData {
-		setting = "Config.OverwriteTo"
-	}
-	advice := "Bring back the data directories, or run `redoubt recover --plan`"
-	if !w.cfg.RestoreTo.IsZero() {
-		advice += fmt.Sprintf(", or set %s %s on all initial members, which gives up any later writes", setting, last)
-	}
-	if w.cfg.Armed {
-		advice = "First remove Config.RestoreOver from all nodes, or a new time overwrites their data. " + advice
-	}
-	foreign := checkOwner(w.own.lines.Heads(), w.cfg.Installation)
+	i := slices.IndexFunc(archives, func(a Archive) bool { return shard.ID(a.Shard) == id })
 	switch {
-	case w.cfg.RestoreTo.IsZero() && foreign != nil:
-		f.Why += fmt.Sprintf(". Its %v. %s", foreign, ownerAdvice)
-		return f
-	case w.cfg.RestoreTo.IsZero():
-		f.Why += ". " + advice
-		return f
-	case w.isSpent(w.cfg.RestoreTo):
-		f.RestoreStatus = Spent
-		f.Refused = w.isRefused(w.cfg.RestoreTo)
-		f.Replaced = w.replaced()
-		f.Why += fmt.Sprintf(". %s. The restore time %s is spent, because the cluster has served with it",
-			advice, chosen)
-		return f
+	case i < 0 && id == shard.Home:
+		return fmt.Errorf("%s has the archives of other shards, but none of the home shard: restore a backup, or "+
+			"choose an empty Config.Archive", w.Location)
+	case i < 0:
+		return fmt.Errorf("these nodes were shard %d, which has no archive: bring back its data directories, "+
+			"restore a backup, or give up its keys with SHARD REPAIR LOST %[1]d", id)
 	}
-	switch err := w.checkRestore(ctx); {
-	case err == nil:
-		f.RestoreStatus = Restorable
-	case errors.Is(err, ErrWatching):
-		f.RestoreStatus = Pending
-		f.Why += ": " + err.Error()
-	default:
-		f.RestoreStatus = Blocked
-		f.Why += fmt.Sprintf(". The time %s is not restored: %v", chosen, oneline.Error(err))
+	own := archives[i]
+	advice := "Bring back the data directories, or run `redoubt recover --plan`"
+	if foreign := own.CheckOwner(w.Installation, w.Installation); foreign != nil {
+		advice = "Its " + foreign.Error()
 	}
-	return f
-}
-
-// lastWrite returns an unspent restore time that covers the last writes of all lost shards, since they must share one.
-func (w *Watch) lastWrite() time.Time {
-	lines := slices.Clone(w.own.lines)
-	for _, p := range w.others {
-		if p.lost {
-			lines = append(lines, p.lines...)
-		}
-	}
-	last := lines.Newest()
-	for w.isSpent(last) {
-		last = last.Add(time.Millisecond)
-	}
-	return last
-}
-
-// isSpent reports whether a restore time has already been used, or was set while the cluster was running. Shards
-// usually share their settings, so another shard's restore also counts if this shard has written since.
-func (w *Watch) isSpent(moment time.Time) bool {
-	for _, p := range w.others {
-		for _, line := range p.lines {
-			outlives := func(own archive.Outline) bool {
-				return !own.NeverServed() && own.LastWrite.After(line.Created)
-			}
-			if records(line, moment) && !line.NeverServed() && slices.ContainsFunc(w.own.lines, outlives) {
-				return true
-			}
-		}
-	}
-	return w.cfg.hasSpent(w.own.lines, moment) || w.isRefused(moment) || w.isOverridden(moment)
-}
-
-// isOverridden reports whether any shard has served after a recovery token overrode the restore time.
-func (w *Watch) isOverridden(moment time.Time) bool {
-	return slices.ContainsFunc(w.allLines(), func(line archive.Outline) bool {
-		return line.Descent.Consent.IsOverriding(moment) && !line.NeverServed()
-	})
-}
-
-// isRefused reports whether any shard has rejected the restore time.
-func (w *Watch) isRefused(moment time.Time) bool {
-	return slices.ContainsFunc(w.allLines(), func(line archive.Outline) bool {
-		return line.Roster.RefusedMoment != 0 && line.Roster.RefusedMoment == moment.UnixMilli()
-	})
-}
-
-// allLines returns the timelines of all shards.
-func (w *Watch) allLines() archive.Outlines {
-	lines := slices.Clone(w.own.lines)
-	for _, p := range w.others {
-		lines = append(lines, p.lines...)
-	}
-	return lines
-}
-
-// hasSpent reports whether any archived cluster has served after a restore to the given time, or with that time
-// configured. The latter is ignored with Over, so that an operator who forgot that setting can add it and keep the same
-// time.
-func (c Config) hasSpent(lines archive.Outlines, moment time.Time) bool {
-	return slices.ContainsFunc(lines, func(line archive.Outline) bool {
-		wasSet := !c.Over && !line.Roster.RestoreTo.IsZero() && line.Roster.RestoreTo.Equal(moment)
-		return (wasSet || records(line, moment)) && !line.NeverServed()
-	})
-}
-
-// replaced returns the value of Facts.Replaced.
-func (w *Watch) replaced() (ids []uint64) {
-	for _, line := range w.own.lines {
-		if !records(line, w.cfg.RestoreTo) {
-			continue
-		}
-		for _, earlier := range w.own.lines.Chain(line)[1:] {
-			ids = append(ids, uint64(earlier.Cluster))
-		}
-	}
-	return ids
-}
-
-// records reports whether a timeline began with a restore to the given time.
-func records(line archive.Outline, moment time.Time) bool {
-	return !line.RestoredTo.IsZero() && line.RestoredTo.UnixMilli() == moment.UnixMilli()
+	return fmt.Errorf("the archive %s has an earlier cluster, and was last written at %s. %s", own.Store,
+		history.FormatTime(own.Lines.Newest().UnixMilli()), advice)
 }

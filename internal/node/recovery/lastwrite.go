@@ -13,14 +13,13 @@ import (
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
-	"redoubt/internal/node/start"
 	"redoubt/internal/storage/engine"
 	"redoubt/raftnode"
 )
 
-// LastWrite returns a directory's last write at or before at, in Unix milliseconds, and the last entry truncated from
-// its log. If the directory is damaged, the results cover what could be read.
-func LastWrite(d *datadir.Dir, boot string, at int64) (w start.Mark, truncated uint64, err error) {
+// LastWrite returns an index at or after the last write in a directory. If the directory is damaged, the result covers
+// what could be read.
+func LastWrite(d *datadir.Dir, boot string) (index uint64, err error) {
 	defer engine.Catch(&err)
 	s := &Survivor{opts: Options{Boot: boot}, dir: d}
 	damage := s.open()
@@ -28,61 +27,43 @@ func LastWrite(d *datadir.Dir, boot string, at int64) (w start.Mark, truncated u
 		damage = nil
 	}
 	if s.log == nil {
-		return w, 0, damage
+		return 0, damage
 	}
 	defer func() { err = errors.Join(damage, err, s.log.Close()) }()
 	first, _ := s.log.FirstIndex() // both are in memory
 	last, _ := s.log.LastIndex()
-	truncated = first - 1
-	timed := false
-	for index := last; index > truncated; index-- {
+	for index = last; index >= first; index-- {
 		entries, err := s.log.Entries(index, index+1, 0)
-		if err != nil {
-			return w, truncated, err
-		}
-		t := raftnode.TimeOfDay(entries[0])
-		timed = timed || t != 0
-		if t <= at && writeIn(entries[0]).Index != 0 {
-			return start.MarkAt(s.ClusterID, index, t), truncated, nil
+		if err != nil || writeIn(entries[0]).Index != 0 {
+			return index, err
 		}
 	}
-	w = start.MarkAt(s.ClusterID, truncated, at).AsBound()
-	m, err := s.openState()
-	if err != nil {
-		return w, truncated, err
-	}
-	now, ahead := m.Time()
-	w.Time = min(now-ahead, at)
-	if w.Time < at && !timed { // the state has the time of the last truncated write
-		w = start.MarkAt(s.ClusterID, 0, w.Time)
-	}
-	return w, truncated, m.Close()
+	return index, nil
 }
 
-// LastArchived returns a timeline's last write up to index, which must not be later than at. If that write cannot be
-// read, it returns an upper bound.
-func LastArchived(ctx context.Context, h *archive.History, index uint64, at int64) start.Mark {
-	w := start.MarkAt(uint64(h.Line.Cluster), index, at).AsBound()
+// LastArchived returns the time of a timeline's last write up to index, which must not be later than at. If that write
+// cannot be read, it returns an upper bound. Both times are in Unix milliseconds.
+func LastArchived(ctx context.Context, h *archive.History, index uint64, at int64) int64 {
 	for _, s := range slices.Backward(h.Segments) {
-		if s.First > w.Index {
+		if s.First > index {
 			continue
 		}
 		var entries []*pb.Entry
-		for chunk, err := range h.Read(ctx, s.First, w.Index) {
+		for chunk, err := range h.Read(ctx, s.First, index) {
 			if err != nil {
-				return w
+				return at
 			}
 			entries = append(entries, chunk.Entries...)
 		}
 		for _, e := range slices.Backward(entries) {
 			if last := writeIn(e); last.Index != 0 {
-				return start.MarkAt(w.Cluster, last.Index, last.Time)
+				return last.Time
 			}
-			w.Time = cmp.Or(raftnode.TimeOfDay(e), w.Time)
+			at = cmp.Or(raftnode.TimeOfDay(e), at)
 		}
-		w.Index = s.First - 1
+		index = s.First - 1
 	}
-	return w
+	return at
 }
 
 // CheckReplay reads the log between an index and the base snapshot before it, unless that is more than limit bytes.

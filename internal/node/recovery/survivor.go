@@ -184,7 +184,6 @@ func (s *Survivor) Recover(nodeID uint64) (clusterID uint64, err error) {
 		return 0, err
 	}
 	next.BeginRestore(s.opts.Rand()|1, nodeID, nil)
-	next.SetSpentMoment(s.dir.Identity().SpentMoment) // the archive may have failed together with the majority
 	if err := s.fill(next); err != nil {
 		return 0, errors.Join(err, next.Remove())
 	}

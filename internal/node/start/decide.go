@@ -1,13 +1,13 @@
-// Package start decides what a node does at startup: resume, bootstrap a cluster, join one, replace a member, restore
-// the archive, wait or refuse. Decide is a pure function. Package node gathers the Facts and acts on the Decision, and
-// its starter type describes the protocol.
+// Package start decides what a node does at startup: resume, bootstrap a cluster, join one, replace a member, carry
+// out a recovery, wait or refuse. Decide is a pure function. Package node gathers the Facts and acts on the Decision,
+// and its starter type describes the protocol.
 //
 // Two rules hold for all inputs:
 //
 //   - No node bootstraps a cluster if its directory, a peer or an archive shows an earlier one.
 //   - No node votes after forgetting its Raft state. Raft requires every server to remember its term, vote and log, so
 //     a member that loses them can return only as a new server, which we call an incarnation. Only Resume keeps an
-//     incarnation, and only Found and Restore let a new one vote without a committed admission.
+//     incarnation, and only Found and Recover let a new one vote without a committed admission.
 //
 // See docs/internals/design/healing.md#startup for the safety argument.
 package start
@@ -22,7 +22,7 @@ import (
 // none, because peers reject a stale directory in the handshake. Neither does a damaged one without SelfHeal: opening
 // the directory reports the damage.
 func NeedsAnswers(dir Directory, s Settings) bool {
-	if dir.Requested || dir.Foreign || dir.Superseded || MayOverwrite(dir, s) {
+	if dir.Requested || dir.Foreign || dir.Superseded {
 		return true
 	}
 	switch dir.Condition {
@@ -43,8 +43,6 @@ func Decide(f Facts) Decision {
 		return f.recover()
 	case f.Dir.Foreign:
 		return wait(IsCopy, nil)
-	case MayOverwrite(f.Dir, f.Settings):
-		return f.restoreOver()
 	case f.Dir.Superseded:
 		return f.recover()
 	case !NeedsAnswers(f.Dir, f.Settings):
@@ -86,7 +84,6 @@ func (f Facts) withoutWitness() Decision {
 		return wait(NotEmpty, nil)
 	case f.Settings.FounderID == 0:
 		return f.joinUnseen()
-	case f.Settings.Restore: // a pending incarnation has no data that a restore could lose
 	case f.Dir.Pending != 0 && len(f.Peers) == 0:
 		return f.refuseAlone(HalfJoined)
 	case f.Dir.Pending != 0: // the node has seen a cluster before
@@ -273,14 +270,12 @@ func (f Facts) bootstrap() Decision {
 		return refuse(NotListed, rival)
 	case rival != nil:
 		return wait(TwoClusters, rival)
-	case !f.Settings.Strict():
+	case !f.Settings.SelfHeal:
 		return Decision{Action: Found, ClusterID: id}
 	case unborn == nil && lower != nil:
 		return wait(NotFirst, lower)
 	case unborn == nil && !f.Listened:
 		return wait(Listening, nil)
-	case f.Settings.Restore:
-		return Decision{Action: Restore}
 	case f.Announced != id:
 		// If the first member loses its directory during bootstrap, it picks a new cluster ID. Every member therefore
 		// announces the ID, then surveys the others, and only then stores it. Of two members with different IDs, at
@@ -299,10 +294,7 @@ func (f Facts) objection() (Reason, *Peer) {
 	if p := f.find(func(p *Peer) bool { return p.State == HasData || p.State == Running }); p != nil {
 		return PeerHasData, p
 	}
-	switch {
-	case f.Settings.Restore && f.Archive == ArchiveClean:
-		return NothingToRestore, nil
-	case f.Settings.Restore && f.Archive != ArchiveRestorable, !f.Settings.Restore && f.forbidsFounding(f.Archive):
+	if f.forbidsFounding(f.Archive) {
 		return ArchiveObjects, nil
 	}
 	for i := range f.Peers {
@@ -310,25 +302,25 @@ func (f Facts) objection() (Reason, *Peer) {
 			return why, p
 		}
 	}
-	return f.lossObjection()
+	return "", nil
 }
 
 func (f Facts) objectionOf(p *Peer) (Reason, *Peer) {
 	s := f.Settings
 	isGiven := p.FounderID != 0 || p.Seed
-	// A non-strict node can leave unclear cases to the handshake with the other initial members, which precedes its
-	// first vote.
-	mustKnow := s.Strict() || f.find(func(o *Peer) bool { return o.FounderID != 0 && o.State != Absent }) == nil
+	// Without SelfHeal, a node can leave unclear cases to the handshake with the other initial members, which
+	// precedes its first vote.
+	mustKnow := s.SelfHeal || f.find(func(o *Peer) bool { return o.FounderID != 0 && o.State != Absent }) == nil
 	switch {
-	case p.State == Absent && isGiven && s.Strict(), p.State == Unclear && mustKnow:
+	case p.State == Absent && isGiven && s.SelfHeal, p.State == Unclear && mustKnow:
 		return NoAnswer, p
-	case p.State == Bootstrapping && (p.Differs || s.Restore), p.State == Blank && p.FounderID != 0 && p.Differs:
+	case p.State == Bootstrapping && p.Differs, p.State == Blank && p.FounderID != 0 && p.Differs:
 		return PeerDiffers, p
 	case p.State != Blank || p.FounderID == 0:
 		return "", nil
 	case f.whoMet(p.FounderID) != nil:
 		return FounderLost, f.whoMet(p.FounderID)
-	case s.Restore || !f.forbidsFounding(p.Archive):
+	case !f.forbidsFounding(p.Archive):
 		return "", nil
 	case p.Archive == ArchiveUnknown:
 		return PeerArchiveUnknown, p

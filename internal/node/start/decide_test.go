@@ -110,23 +110,18 @@ func circumstances(f Facts) iter.Seq[Facts] {
 		incumbents = append(incumbents, elsewhere)
 	}
 	return func(yield func(Facts) bool) {
-		for bits := range 1 << 7 {
+		for bits := range 3 << 4 {
 			isSet := func(bit int) bool { return bits>>bit&1 == 1 }
-			if bits >= 1<<3 && f.Dir != (Directory{}) {
+			if bits >= 1<<2 && f.Dir != (Directory{}) {
 				return
 			}
 			f.Settings.SelfHeal = isSet(0)
-			f.Settings.Restore = isSet(1)
-			f.Settings.Learner = isSet(3)
-			f.Overdue, f.Listened = isSet(2), isSet(2)
-			f.Settings.BoundedWait = f.Overdue && !f.Settings.Strict()
-			f.Archive = ArchiveClean
-			if f.Settings.Restore {
-				f.Archive = ArchiveRestorable
-			}
-			f.Archive ^= Archive(bits >> 5)
+			f.Settings.Learner = isSet(2)
+			f.Overdue, f.Listened = isSet(1), isSet(1)
+			f.Settings.BoundedWait = f.Overdue && !f.Settings.SelfHeal
+			f.Archive = []Archive{ArchiveClean, ArchiveUnknown, ArchiveUsed}[bits>>4]
 			f.Announced = fresh
-			if isSet(4) {
+			if isSet(3) {
 				f.Announced = ours
 			}
 			for _, f.Incumbent = range incumbents {
@@ -156,7 +151,7 @@ func TestRulesHoldForAllInputs(t *testing.T) {
 			}
 		}
 	}
-	if len(seen) != 7 {
+	if len(seen) != 6 {
 		t.Errorf("not all actions occur: %v", seen)
 	}
 	t.Log(seen)
@@ -174,7 +169,7 @@ func brokenRule(f Facts, d Decision) string {
 		return "it gives up before a member could dial it"
 	case d.Reason == Occupied && (f.Incumbent == "" || d.Member.Addr == self):
 		return "it waits for a member that nobody has seen"
-	case d.Action == Found, d.Action == Restore:
+	case d.Action == Found:
 		return brokenRuleOfBeginning(f, d)
 	case d.Action == TakePlace:
 		return brokenRuleOfPlaces(f, d)
@@ -192,22 +187,19 @@ func brokenRule(f Facts, d Decision) string {
 func brokenRuleOfBeginning(f Facts, d Decision) string {
 	s := f.Settings
 	switch {
-	case f.Dir.Condition != Empty, f.Dir.Pending != 0 && !s.Restore:
+	case f.Dir.Condition != Empty, f.Dir.Pending != 0:
 		return "the directory shows an earlier cluster"
 	case s.FounderID == 0, s.Learner:
 		return "it is no founder"
-	case s.Restore != (d.Action == Restore),
-		s.Restore && (f.Archive != ArchiveRestorable || s.FounderID != 1 && len(f.Peers) > 0):
-		return "only the first founder restores, and only what a person has asked for"
-	case !s.Restore && (f.Archive > ArchiveClean || f.Archive == ArchiveUnknown && s.SelfHeal):
+	case f.Archive > ArchiveClean || f.Archive == ArchiveUnknown && s.SelfHeal:
 		return "the archive may show an earlier cluster"
-	case !s.Restore && s.SelfHeal && f.Announced != d.ClusterID:
+	case s.SelfHeal && f.Announced != d.ClusterID:
 		return "the id was not announced"
 	}
 	for _, p := range f.Peers {
 		switch {
 		case p.State == Running, p.State == HasData,
-			p.FounderID != 0 && p.Archive == ArchiveUsed && !s.Restore:
+			p.FounderID != 0 && p.Archive == ArchiveUsed:
 			return "a peer shows an earlier cluster"
 		case slices.Contains(p.Met, s.FounderID):
 			return "it would vote with forgotten promises"
@@ -215,7 +207,7 @@ func brokenRuleOfBeginning(f Facts, d Decision) string {
 			return "a peer has another cluster"
 		case p.FounderID != 0 && p.Differs:
 			return "the founders disagree"
-		case s.Strict() && p.State != Blank && p.State != Bootstrapping:
+		case s.SelfHeal && p.State != Blank && p.State != Bootstrapping:
 			return "not all have met"
 		case p.Seed && f.Peers[0].Seed && p.State == Unclear:
 			return "a single founder passes over a seed"

@@ -6,7 +6,7 @@ import "redoubt/internal/cluster/history"
 type Decision struct {
 	Action Action
 	Reason Reason // for Wait and Refuse
-	// Peer is the peer whose answer led to the decision, or nil. It points into Facts.Peers, except for PeerReads.
+	// Peer is the peer whose answer led to the decision, or nil. It points into Facts.Peers.
 	Peer *Peer
 
 	// ClusterID is the ID to bootstrap with or, for Wait, the ID to announce.
@@ -28,7 +28,6 @@ const (
 	Found     Action = "found"
 	Join      Action = "join"
 	TakePlace Action = "take the place of a member"
-	Restore   Action = "restore"
 	Recover   Action = "recover" // the node builds the cluster of its Step, or waits for the one that does
 	Wait      Action = "wait"
 	Refuse    Action = "refuse"
@@ -50,7 +49,7 @@ type Reason string
 
 // The reasons to wait.
 const (
-	NoAnswer  Reason = "{peer} has to answer before a cluster is bootstrapped or restored"
+	NoAnswer  Reason = "{peer} has to answer before a cluster is bootstrapped"
 	NoCluster Reason = "no running member of the cluster answers"
 	NoLeader  Reason = "the cluster of {peer} has no leader, so no majority can admit this node: start the " +
 		"members that are down, or run `redoubt recover --plan` if a majority is lost for good"
@@ -60,20 +59,18 @@ const (
 		"or run `redoubt recover --plan`"
 	PeerHasData Reason = "{peer} shows an earlier cluster, but no running member of that cluster answers: start the " +
 		"members, or run `redoubt recover --plan`"
-	PeerDiffers Reason = "{peer} was started with a different Config.Cluster, Config.Installation or restore time"
+	PeerDiffers Reason = "{peer} was started with a different Config.Cluster or Config.Installation"
 	FounderLost Reason = "{peer} knows an initial member that has since lost its data. The others have to elect a " +
 		"leader; if too few are left and the cluster was never used, move all data directories aside"
 	ArchiveObjects     Reason = "the archive does not permit a new cluster"
 	PeerArchiveObjects Reason = "the archive of {peer} shows an earlier cluster"
 	PeerArchiveUnknown Reason = "{peer} has yet to list its archive"
-	NothingToRestore   Reason = "a restore time is set, but the archive has no history: check Config.Archive, " +
-		"or remove the setting"
-	NotFirst      Reason = "the first initial member, {peer}, has to begin"
-	Listening     Reason = "members of an earlier cluster may still connect"
-	Announcing    Reason = "the other initial members have to agree on the id of the cluster"
-	DirRequested  Reason = "a command such as `redoubt recover` has locked the data directory"
-	HasLostWrites Reason = history.Conflict + " that the cluster of {peer} lacks. " + history.PlanAdvice
-	Occupied      Reason = "two processes have the same id, so stop one of them"
+	NotFirst           Reason = "the first initial member, {peer}, has to begin"
+	Listening          Reason = "members of an earlier cluster may still connect"
+	Announcing         Reason = "the other initial members have to agree on the id of the cluster"
+	DirRequested       Reason = "a command such as `redoubt recover` has locked the data directory"
+	HasLostWrites      Reason = history.Conflict + " that the cluster of {peer} lacks. " + history.PlanAdvice
+	Occupied           Reason = "two processes have the same id, so stop one of them"
 )
 
 // IsRoutine reports whether this wait is a normal part of a healthy bootstrap.

@@ -9,7 +9,6 @@ type Facts struct {
 	Settings Settings
 	Peers    []Peer // every address that was asked, except the node's own
 	Archive  Archive
-	Fate     Fate // only meaningful if MayOverwrite is true
 
 	// Copy describes the directory. Its log has been read if there is a Step, or if Dir.Superseded is set.
 	Copy history.Copy
@@ -17,11 +16,6 @@ type Facts struct {
 	Choice    uint32
 	Step      *history.Step
 	successor *Peer // if not nil, only its cluster counts
-
-	// Holdings covers every node waiting for the same restore, including this node and nodes of other shards.
-	Holdings []Holding
-	// Accepted lists the losses that the operator has accepted.
-	Accepted []Span
 
 	// NewClusterID is the cluster ID to use if this node is the first to bootstrap.
 	NewClusterID uint64
@@ -42,11 +36,6 @@ type Directory struct {
 	// Pending is the incarnation with which the node has requested admission, or 0. That incarnation has never voted or
 	// stored an entry.
 	Pending uint64
-	// Spent is a restore time that must not take effect again: the Settings.Over with which the node has already run,
-	// or else the time to which its cluster was restored.
-	Spent int64
-	// Refused is the last value of Settings.Over that the node has refused.
-	Refused int64
 	// Requested is set while a tool is working on the directory.
 	Requested bool
 	// Foreign is set if the directory has run under another installation name.
@@ -77,32 +66,23 @@ type Settings struct {
 	HasSeeds    bool   // the node was given client addresses of the cluster
 	Learner     bool
 	SelfHeal    bool
-	Restore     bool // a restore time is configured
 	BoundedWait bool // the application may not open the other nodes until this one is open
 	// ReplacesRedis is set if the node fills a new cluster from the files of a Redis server.
 	ReplacesRedis bool
-	// Over is the restore time in Unix milliseconds if the restore may overwrite existing data, and otherwise 0.
-	Over int64
-	// Future is set if Over was in the future when the node started.
-	Future bool
 }
-
-// Strict reports whether an unreachable peer or archive prevents the node from bootstrapping.
-func (s Settings) Strict() bool { return s.SelfHeal || s.Restore }
 
 // NeedsArchive reports whether an unreachable archive prevents the node from bootstrapping. The archive of a node that
 // replaces Redis may be newer than Redis's files.
-func (s Settings) NeedsArchive() bool { return s.Strict() || s.ReplacesRedis }
+func (s Settings) NeedsArchive() bool { return s.SelfHeal || s.ReplacesRedis }
 
 // Archive is what a listing of the archive shows.
 type Archive int
 
 // The states of an archive.
 const (
-	ArchiveUnknown    Archive = iota // could not be listed
-	ArchiveClean                     // has no history, or the node has no archive
-	ArchiveUsed                      // has history
-	ArchiveRestorable                // has history that the settings allow to be restored
+	ArchiveUnknown Archive = iota // could not be listed
+	ArchiveClean                  // has no history, or the node has no archive
+	ArchiveUsed                   // has history
 )
 
 // Peer is the result of querying one address.
@@ -115,12 +95,10 @@ type Peer struct {
 	Copy       history.Copy // what it holds, if it is Running
 	Supersedes bool         // its cluster has taken the place of ours
 
-	ClusterID       uint64  // 0 if unknown
-	Quarantined     bool    // its cluster was restored, and has yet to serve
-	Differs         bool    // its initial members, installation or restore time differ from ours
-	SameRestoreTime bool    // it has the same restore time
-	Refused         bool    // it has rejected the restore time in Settings.Over
-	Archive         Archive // the state of its archive, if it is Blank
+	ClusterID   uint64  // 0 if unknown
+	Quarantined bool    // its cluster was restored, and has yet to serve
+	Differs     bool    // its initial members or installation differ from ours
+	Archive     Archive // the state of its archive, if it is Blank
 	// Met lists the members whose incarnation the peer has recorded, which it does before exchanging any Raft message.
 	Met  []uint64
 	View View // if it is Running

@@ -34,7 +34,7 @@ func checkACLFile(s *settings.Node) error {
 // its cluster, so its server defers the check until there is a leader.
 func requireACLFileToFound(s *settings.Node, cfg *redoubt.Config) error {
 	mayGetUsers := redoubt.HasData(s.Config.DataDir) || s.Config.SelfHeal || len(s.Config.Join) > 0 ||
-		len(s.ShardOf) > 0 || !cfg.RestoreTo.IsZero() || !cfg.OverwriteTo.IsZero()
+		len(s.ShardOf) > 0 || cfg.Recovery != ""
 	if s.Server.ACLFile == "" || mayGetUsers {
 		return nil
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"math"
 	"math/rand/v2"
 	"path/filepath"
 
@@ -47,10 +46,7 @@ func (in *Instance) resolve() (source redisdata.Source, err error) {
 		return source, nil // the node waits for the directory or reports the error, and Confirm checks the files
 	}
 	defer func() { err = errors.Join(err, data.Close()) }()
-	lastWrite := func() (uint64, error) {
-		last, truncated, err := recovery.LastWrite(data, env.Boot(), math.MaxInt64)
-		return max(last.Index, truncated), err
-	}
+	lastWrite := func() (uint64, error) { return recovery.LastWrite(data, env.Boot()) }
 	_ = data.ReadIdentity() // the node reports a damaged one
 	return in.dir.Resolve(data.Identity().Incarnation, lastWrite, in.settings.Config.Archive != "")
 }

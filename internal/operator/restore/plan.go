@@ -51,7 +51,7 @@ func Plan(ctx context.Context, site Site, o PlanOptions) error {
 		scene:   found,
 		at:      o.At,
 		expires: history.ExpiryOf(now),
-		keys:    lineage.Config{Identities: identities, Encrypts: len(cfg.ArchiveRecipients) > 0},
+		keys:    lineage.Keys{Identities: identities, Encrypts: len(cfg.ArchiveRecipients) > 0},
 	}
 	var rows []row
 	switch {
@@ -76,7 +76,7 @@ type planner struct {
 	*scene
 	at      time.Time // PlanOptions.At
 	expires int64     // when the tokens expire, in Unix milliseconds
-	keys    lineage.Config
+	keys    lineage.Keys
 	notes   []string // about copies that cannot be chosen
 }
 
