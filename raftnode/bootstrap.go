@@ -1,27 +1,30 @@
 package raftnode
 
 import (
-	"errors"
+	"fmt"
+	"maps"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"redoubt/internal/system/fault"
 )
 
-// A node may decide to bootstrap while some addresses are unreachable (docs/internals/design/healing.md#startup), or
-// without knowing any, and so risks creating a second cluster beside an existing one. An initial member with an empty
-// log therefore neither campaigns nor votes until the other initial members have either completed a handshake or stayed
-// away, and any existing cluster has had time to contact it.
+// A node may create its directory while some addresses are unreachable (docs/internals/design/healing.md#startup), or
+// without knowing any, and so risks starting a second cluster beside an existing one. Any absent initial member may hold
+// that cluster's data. An initial member with an empty log therefore neither campaigns nor votes until each of the others
+// has accepted it in a handshake, or until one of them shows that the first election is over. A sole initial member has
+// nobody to ask, so it gives an existing cluster time to contact it.
 
 const (
-	// bootstrapWait is how long an initial member waits for unreachable peers and for contact from an existing cluster.
-	// Nodes redial every second, and may take two more seconds to notice that a machine is back.
+	// bootstrapWait is how long a sole initial member waits for contact from an existing cluster. Nodes redial every
+	// second, and may take two more seconds to notice that a machine is back.
 	bootstrapWait      = 3500 * time.Millisecond
 	bootstrapWaitLocal = 1500 * time.Millisecond // if all nodes are on one machine
-	// bootstrapWaitMax is how long to wait for a peer that accepts connections but does not answer. It may be opening
-	// an existing cluster's data.
-	bootstrapWaitMax = 15 * time.Second
+	// bootstrapRefusalMax is how long an initial member with an empty log bears a peer's refusal before it stops.
+	bootstrapRefusalMax = 5 * time.Second
 )
 
 // bootstrapGuard delays a new cluster's first election. It is safe for concurrent use.
@@ -30,63 +33,61 @@ type bootstrapGuard struct {
 
 	mu      sync.Mutex
 	waiting bool
-	since   time.Duration
-	wait    time.Duration
-	others  map[uint64]bootstrapPeerState
+	until   time.Duration     // of a sole initial member
+	awaited map[uint64]string // the addresses of the initial members that have yet to accept this node
 }
 
 func (f *bootstrapGuard) wire(g *Group) { f.shared = g.shared() }
-
-// bootstrapPeerState is what is known about another initial member.
-type bootstrapPeerState uint8
-
-const (
-	peerSilent bootstrapPeerState = iota // has not answered
-	peerAbsent                           // does not accept connections
-	peerAgrees                           // bootstraps the same cluster
-)
 
 // begin starts the wait on an initial member with an empty log. addr is this node's address.
 func (f *bootstrapGuard) begin(addr string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.waiting = true
-	f.since = f.time.now()
-	f.wait = bootstrapWait
-	f.others = make(map[uint64]bootstrapPeerState)
-	if host, _, err := net.SplitHostPort(addr); err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback()) {
-		f.wait = bootstrapWaitLocal
-	}
+	f.awaited = make(map[uint64]string)
 	for _, m := range f.peers.members().Members {
 		if m.ID != f.peers.self {
-			f.others[m.ID] = peerSilent
+			f.awaited[m.ID] = m.RaftAddr
 		}
+	}
+	host, _, _ := net.SplitHostPort(addr) // a malformed address is not local
+	switch {
+	case len(f.awaited) > 0:
+	case host == "localhost" || net.ParseIP(host).IsLoopback():
+		f.until = f.time.now() + bootstrapWaitLocal
+	default:
+		f.until = f.time.now() + bootstrapWait
 	}
 }
 
-func (f *bootstrapGuard) note(id uint64, is bootstrapPeerState) {
+// noteAccepted records that another initial member bootstraps the same cluster.
+func (f *bootstrapGuard) noteAccepted(id uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, listed := f.others[id]; listed {
-		f.others[id] = is
-	}
+	delete(f.awaited, id)
 }
 
 // isWaiting reports whether it is too early for an election.
 func (f *bootstrapGuard) isWaiting() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.waiting {
-		return false
-	}
-	count := make(map[bootstrapPeerState]int)
-	for _, is := range f.others {
-		count[is]++
-	}
-	took := f.time.now() - f.since
-	f.waiting = took < bootstrapWaitMax &&
-		(count[peerSilent] > 0 || took < f.wait && (count[peerAbsent] > 0 || len(f.others) == 0))
+	f.waiting = f.waiting && (len(f.awaited) > 0 || f.time.now() < f.until)
 	return f.waiting
+}
+
+// explain says whom the first election waits for, or returns "".
+func (f *bootstrapGuard) explain() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.waiting || len(f.awaited) == 0 {
+		return ""
+	}
+	var names []string
+	for _, id := range slices.Sorted(maps.Keys(f.awaited)) {
+		names = append(names, fmt.Sprintf("node %d at %s", id, f.awaited[id]))
+	}
+	return "a new cluster needs all of its initial members once, because any of them may hold the data of an earlier " +
+		"one. It waits for " + strings.Join(names, " and ")
 }
 
 // end ends the wait because the others have bootstrapped the cluster, and may need this node's vote.
@@ -94,13 +95,6 @@ func (f *bootstrapGuard) end() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.waiting = false
-}
-
-// noteAbsent marks a peer as absent if err is a dial error.
-func (f *bootstrapGuard) noteAbsent(id uint64, err error) {
-	if dialled := (*net.OpError)(nil); errors.As(err, &dialled) && dialled.Op == "dial" {
-		f.note(id, peerAbsent)
-	}
 }
 
 // failOnForeignCluster stops a bootstrapping node that has encountered another cluster. id is the member that the peer

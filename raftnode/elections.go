@@ -3,6 +3,8 @@ package raftnode
 import (
 	"time"
 
+	"redoubt/raftnode/raftlog"
+
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
@@ -120,6 +122,9 @@ func (e *elections) isAdmitted() bool {
 func (e *elections) accepts(m *pb.Message, now time.Duration) bool {
 	switch m.GetType() {
 	case pb.MsgVote, pb.MsgPreVote:
+		if m.GetIndex() > raftlog.InitialPosition.Index { // the first leader may have failed before it reached this node
+			e.bootstrapGuard.end()
+		}
 		return !e.breaksPromise(m, now) && !e.abstains() &&
 			e.mayElect(Position{Index: m.GetIndex(), Term: m.GetLogTerm()})
 	case pb.MsgTimeoutNow:

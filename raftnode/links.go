@@ -50,7 +50,7 @@ func (k *links) isConnected(id uint64) bool { return k.states.get(id).connected 
 // peerUp records that a peer and this node have admitted each other.
 func (k *links) peerUp(id uint64) {
 	k.states.update(id, func(s *linkState) { *s = linkState{connected: true, reports: s.reports} })
-	k.bootstrapGuard.note(id, peerAgrees)
+	k.bootstrapGuard.noteAccepted(id)
 	k.logger.Info("peer connected", zap.Uint64("peer", id))
 }
 
@@ -63,7 +63,6 @@ func (k *links) peerDown(id uint64, err error) {
 
 // dialFailed records a failed attempt to reach a peer.
 func (k *links) dialFailed(id uint64, addr string, err error) {
-	k.bootstrapGuard.noteAbsent(id, err)
 	k.states.update(id, func(s *linkState) {
 		s.portClosed = errors.Is(err, syscall.ECONNREFUSED)
 		s.refusal = ""
@@ -86,7 +85,7 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 	case transport.RefusedCluster:
 		k.bootstrapGuard.failOnForeignCluster(id, k.peers.self, err)
 	case transport.RefusedProgram: // an initial member of the same cluster, since the cluster is checked first
-		k.bootstrapGuard.note(id, peerAgrees)
+		k.bootstrapGuard.noteAccepted(id)
 	}
 	if err.Code == transport.RefusedNode || err.Code == transport.RefusedCluster { // another node has the address
 		k.addresses.tryAlternative(id)
@@ -105,7 +104,6 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 	case transport.RefusedCopy:
 		k.life.fail(markCopy(k.log, k.peers.self, fmt.Sprintf("node %d says: %s", id, err.Detail)))
 	case transport.RefusedIncarnation:
-		k.bootstrapGuard.note(id, peerSilent) // it appears to have a cluster
 		if !k.isFromStranger(id, err) {
 			k.yieldTo(id)
 		}
@@ -193,7 +191,7 @@ func (k *links) fatalRefusal(id uint64, err *transport.RefusedError, lasted time
 	isolated := lasted > k.time.requestTimeout && !k.states.anyConnected()
 	isNew := !listed && !k.hasEntries()
 	switch {
-	case isNew && (allReject || isolated || lasted > bootstrapWaitMax/3 && k.bootstrapGuard.isWaiting()):
+	case isNew && (allReject || isolated || lasted > bootstrapRefusalMax && k.bootstrapGuard.isWaiting()):
 		return &WipedError{NodeID: self, Incarnation: incarnation, Peer: id, Detail: err.Detail}
 	case len(k.log.Changes(index)) > 0 && index < k.index.committed(): // the applied membership is stale
 		return nil

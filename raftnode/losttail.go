@@ -8,7 +8,6 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
-	"go.uber.org/zap"
 
 	"redoubt/raftnode/transport"
 )
@@ -38,7 +37,8 @@ const (
 // help to elect. The loop owns it.
 type lostTail struct {
 	shared
-	state *raftState
+	state          *raftState
+	bootstrapGuard *bootstrapGuard
 
 	ledTerm   uint64 // the last term in which this process was the leader
 	committed uint64 // the commit index when raft started
@@ -49,9 +49,10 @@ type lostTail struct {
 
 func (t *lostTail) wire(g *Group) {
 	*t = lostTail{
-		shared:    g.shared(),
-		state:     &g.loop.state,
-		explained: &g.awaitedVotes,
+		shared:         g.shared(),
+		state:          &g.loop.state,
+		bootstrapGuard: &g.bootstrapGuard,
+		explained:      &g.awaitedVotes,
 	}
 }
 
@@ -176,8 +177,13 @@ func (t *lostTail) tick() {
 	}
 }
 
-// explainWait logs why there is no leader, if a power failure is the reason, and again when the reason changes.
+// explainWait logs why there is no leader, if a bootstrap or a power failure is the reason, and again when the reason
+// changes.
 func (t *lostTail) explainWait() {
+	if why := t.bootstrapGuard.explain(); why != "" {
+		t.explain(why)
+		return
+	}
 	b := t.ballot()
 	var lost []uint64
 	for _, r := range b.others {
@@ -204,12 +210,17 @@ func (t *lostTail) explainWait() {
 	default:
 		return
 	}
-	if text := fmt.Sprintf("%s (nodes %v)", why, nodes); t.explained.Swap(text) != text {
-		t.logger.Warn("no leader: "+why, zap.Uint64s("nodes", nodes))
+	t.explain(fmt.Sprintf("%s (nodes %v)", why, nodes))
+}
+
+func (t *lostTail) explain(why string) {
+	if t.explained.Swap(why) != why {
+		t.logger.Warn("no leader: " + why)
 	}
 }
 
-// AwaitedVotes returns why there is no leader if a power failure is the reason, or "". It does not block.
+// AwaitedVotes returns why there is no leader if a bootstrap or a power failure is the reason, or "". It does not
+// block.
 func (g *Group) AwaitedVotes() string {
 	why, _ := g.awaitedVotes.Load().(string)
 	return why

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -429,23 +430,17 @@ func TestIncomingDirHoldsOneSnapshot(t *testing.T) {
 }
 
 func TestBootstrapWaitsForAllInitialMembers(t *testing.T) {
-	for third, wait := range map[bootstrapPeerState]time.Duration{
-		peerAgrees: 0,
-		peerAbsent: bootstrapWait,
-		peerSilent: bootstrapWaitMax,
-	} {
-		e := newTestEnv()
-		f := &bootstrapGuard{shared: e.shared}
-		f.begin("a:1")
-		f.note(2, peerAgrees)
-		f.note(3, third)
-		began := e.now
-		for f.isWaiting() {
-			e.now += e.time.tick
-		}
-		if e.now-began != wait {
-			t.Errorf("state %d of the third member: waited %v, want %v", third, e.now-began, wait)
-		}
+	e := newTestEnv()
+	f := &bootstrapGuard{shared: e.shared}
+	f.begin("a:1")
+	f.noteAccepted(2)
+	e.now += time.Hour
+	if why := f.explain(); !f.isWaiting() || !strings.Contains(why, "node 3") || strings.Contains(why, "node 2") {
+		t.Errorf("without the third member, waiting is %v: %q", f.isWaiting(), why)
+	}
+	f.noteAccepted(3)
+	if f.isWaiting() || f.explain() != "" {
+		t.Errorf("it still waits: %q", f.explain())
 	}
 }
 

@@ -177,7 +177,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.Recent = r.recent.count()
 	s.Health.KeepsPace = s.Health.KeepsPace && r.catchUp.CaughtUp() // until then it is loading
 	s.Halt = r.group.Halt().Describe()
-	s.PowerWait = r.group.AwaitedVotes()
+	s.LeaderWait = r.group.AwaitedVotes()
 	s.Conflict = r.group.Conflict()
 	if claimant, found := r.group.Claimant(); found && s.Halt == "" {
 		s.Conflict = fmt.Sprintf("A process connects as %v, which is not the address of that member, with "+

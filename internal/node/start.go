@@ -94,8 +94,9 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 // empty one. Rejoining under the old identity breaks Raft, which assumes that a server never forgets its vote or its
 // log. The starter therefore looks for evidence before it acts, and maintains three invariants:
 //
-//   - A node never bootstraps a cluster if its directory, a peer or the archive shows an earlier one. A node that
-//     self-heals also waits while a configured peer or the archive is unreachable.
+//   - A node never bootstraps a cluster if its directory, a peer or the archive shows an earlier one, or while the
+//     archive is unreachable. A node that self-heals also waits for the other initial members here. Any other goes
+//     ahead, so that an application can open its nodes one by one, and package raftnode delays the first election.
 //   - A node that lost its Raft state returns only as a new incarnation, which does not vote until it has received a
 //     state whose membership includes it.
 //   - Existing data is never deleted. It is set aside, and only after the cluster has admitted the new incarnation or
@@ -180,10 +181,9 @@ func newStarter(given Config) (*starter, error) {
 	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: rand.Uint64() | 1}
 	s.choice, _ = cfg.readChoice() // forStart has checked it
 	s.settings = start.Settings{
-		HasSeeds:      len(cfg.Join) > 0,
-		ReplacesRedis: cfg.replacesRedis(),
-		Learner:       cfg.Learner,
-		SelfHeal:      cfg.SelfHeal,
+		HasSeeds: len(cfg.Join) > 0,
+		Learner:  cfg.Learner,
+		SelfHeal: cfg.SelfHeal,
 	}
 	if !given.onlyJoins() {
 		s.settings.FounderID = cfg.ID
@@ -398,7 +398,7 @@ const (
 	// resumeWait, plus two election timeouts, is how long a node that could resume or refuse waits for a better option
 	// such as healing.
 	resumeWait = 5 * time.Second
-	// archiveCheckTimeout bounds the archive check of a node that may bootstrap even if the archive is unreachable.
+	// archiveCheckTimeout bounds the archive check of a node that goes on even if the archive is unreachable.
 	archiveCheckTimeout = 2 * time.Second
 	// progressInterval is how often a long startup step logs that it is still running.
 	progressInterval = 10 * time.Second
@@ -482,11 +482,6 @@ func (s *starter) roundLimit(waited time.Duration) time.Duration {
 }
 
 func (s *starter) inspectArchive(ctx context.Context) {
-	if !s.settings.NeedsArchive() {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, archiveCheckTimeout)
-		defer cancel()
-	}
 	defer s.logProgress(ctx, "still reading the archive")()
 	s.archive, s.archiveWhy = s.lineage.Look(ctx)
 }

@@ -26,11 +26,6 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 	case start.Resume:
 		return s.resume(d.Alone)
 	case start.Found:
-		if s.archive == start.ArchiveUnknown {
-			s.cfg.Logger.Warn("bootstrapping a cluster, although an earlier one cannot be ruled out: "+
-				"with --self-heal the node would wait",
-				zap.Error(s.archiveWhy))
-		}
 		s.cfg.existing = false
 		s.cfg.clusterID = d.ClusterID
 		return s.loadRedis(ctx)
@@ -205,7 +200,7 @@ func (s *starter) explain(d start.Decision) error {
 	case d.Reason == start.IsCopy:
 		text = fmt.Sprintf("the installation was %q, and is now %q: %s", *s.found.Identity.Installation,
 			s.cfg.Installation, text)
-	case d.Reason == start.ArchiveObjects && s.settings.ReplacesRedis && s.archive == start.ArchiveUnknown:
+	case d.Reason == start.ArchiveObjects && s.cfg.replacesRedis() && s.archive == start.ArchiveUnknown:
 		text = "the archive may have newer data than Redis's files: " + s.archiveWhy.Error()
 	case d.Reason == start.ArchiveObjects:
 		text = s.archiveWhy.Error()

@@ -198,7 +198,7 @@ func (f *finder) checkQuorum() {
 	f.add(s.Conflict != "", historyConflict, s.NodeID, "%s", s.Conflict)
 	f.add(s.Unverified, historyUnverified, s.NodeID, "This node follows a leader that it could not check.")
 	f.add(s.Leader == 0, NoLeader, s.NodeID, "This node has no leader. Reads and writes fail.")
-	f.add(s.Leader == 0 && s.PowerWait != "", NoLeader, s.NodeID, "Reason: %s.", s.PowerWait)
+	f.add(s.Leader == 0 && s.LeaderWait != "", NoLeader, s.NodeID, "Reason: %s.", s.LeaderWait)
 	f.add(h.NoQuorum, NoQuorum, 0, "No majority of the %d voters can store the entries of node %d.", voters, s.Leader)
 	f.add(h.CutOff, cutOff, s.NodeID, "Writes through this node do not complete.")
 	f.add(s.Leader != 0 && !h.NoQuorum && voters > 1 && len(h.Dependable) == voters/2+1, noRedundancy, 0,

@@ -131,7 +131,7 @@ type Status struct {
 	StuckEntry uint64 // the log entry whose execution does not finish, or 0
 	Halt       string // see history.Halt.Describe
 	Conflict   string // why this node refuses its leader without being halted, or ""
-	PowerWait  string // why a power failure leaves this node without a leader, or ""
+	LeaderWait string // why a bootstrap or a power failure leaves this node without a leader, or ""
 	Unverified bool   // this node was away for too long to check the history of its leader
 	Outdated   bool   // the state did not answer in time, so FSM has the last known statistics
 	Recent     Recent

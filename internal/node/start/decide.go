@@ -294,7 +294,7 @@ func (f Facts) objection() (Reason, *Peer) {
 	if p := f.find(func(p *Peer) bool { return p.State == HasData || p.State == Running }); p != nil {
 		return PeerHasData, p
 	}
-	if f.forbidsFounding(f.Archive) {
+	if f.Archive != ArchiveClean {
 		return ArchiveObjects, nil
 	}
 	for i := range f.Peers {
@@ -320,14 +320,10 @@ func (f Facts) objectionOf(p *Peer) (Reason, *Peer) {
 		return "", nil
 	case f.whoMet(p.FounderID) != nil:
 		return FounderLost, f.whoMet(p.FounderID)
-	case !f.forbidsFounding(p.Archive):
+	case p.Archive == ArchiveClean, p.Archive == ArchiveUnknown && !s.SelfHeal: // the first election waits for it
 		return "", nil
 	case p.Archive == ArchiveUnknown:
 		return PeerArchiveUnknown, p
 	}
 	return PeerArchiveObjects, p
-}
-
-func (f Facts) forbidsFounding(a Archive) bool {
-	return a != ArchiveClean && (a != ArchiveUnknown || f.Settings.NeedsArchive())
 }

@@ -191,7 +191,7 @@ func brokenRuleOfBeginning(f Facts, d Decision) string {
 		return "the directory shows an earlier cluster"
 	case s.FounderID == 0, s.Learner:
 		return "it is no founder"
-	case f.Archive > ArchiveClean || f.Archive == ArchiveUnknown && s.SelfHeal:
+	case f.Archive != ArchiveClean:
 		return "the archive may show an earlier cluster"
 	case s.SelfHeal && f.Announced != d.ClusterID:
 		return "the id was not announced"

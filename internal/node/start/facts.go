@@ -67,13 +67,7 @@ type Settings struct {
 	Learner     bool
 	SelfHeal    bool
 	BoundedWait bool // the application may not open the other nodes until this one is open
-	// ReplacesRedis is set if the node fills a new cluster from the files of a Redis server.
-	ReplacesRedis bool
 }
-
-// NeedsArchive reports whether an unreachable archive prevents the node from bootstrapping. The archive of a node that
-// replaces Redis may be newer than Redis's files.
-func (s Settings) NeedsArchive() bool { return s.SelfHeal || s.ReplacesRedis }
 
 // Archive is what a listing of the archive shows.
 type Archive int

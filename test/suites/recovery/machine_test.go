@@ -43,7 +43,7 @@ func TestOnlyPowerCutsLoseUnsyncedWrites(t *testing.T) {
 	}
 }
 
-func TestAlarmSaysThatPowerWaitEnds(t *testing.T) {
+func TestAlarmSaysThatLeaderWaitEnds(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		c := harness.StartCluster(t)
 		c[0].MustDo("CONFIG", "SET", "appendfsync", "everysec")
