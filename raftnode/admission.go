@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/internal/system/await"
@@ -19,6 +20,7 @@ type admission struct {
 	runs           *runs
 	addresses      *addressBook
 	bootstrapGuard *bootstrapGuard
+	foreignCaller  *atomic.Pointer[string]                     // see Group.TakeForeignCaller
 	admitProgram   func(from uint64, description []byte) error // may be nil
 	matchOf        func(id, term uint64) uint64                // see loop.matchOf
 }
@@ -30,6 +32,7 @@ func (a *admission) wire(g *Group) {
 		runs:           &g.runs,
 		addresses:      &g.addresses,
 		bootstrapGuard: &g.bootstrapGuard,
+		foreignCaller:  &g.foreignCaller,
 		admitProgram:   g.cfg.Program.Admit,
 		matchOf:        g.loop.matchOf,
 	}
@@ -92,6 +95,9 @@ func (a *admission) admitID(h transport.Hello) error {
 			"node %d is of cluster %016x, this node of cluster %016x",
 			h.From, h.ClusterID, a.peers.clusterID)
 		a.bootstrapGuard.failOnForeignCluster(h.From, h.To, err)
+		if h.Knows != 0 && a.peers.isOnlyVoter() {
+			a.foreignCaller.Store(&h.Addr)
+		}
 		return err
 	}
 	if h.To != a.peers.self {
@@ -108,6 +114,10 @@ func (a *admission) admitID(h transport.Hello) error {
 	}
 	return nil
 }
+
+// TakeForeignCaller returns the address of a member of another cluster that has looked for one of its peers at this sole
+// voter since the last call, or nil. It does not block.
+func (g *Group) TakeForeignCaller() *string { return g.foreignCaller.Swap(nil) }
 
 // admitVersion rejects a peer whose build is too old or too new for this one, or does not support the current cluster
 // version.

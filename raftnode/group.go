@@ -72,6 +72,7 @@ type Group struct {
 	incarnations      incarnations
 	runs              runs
 	bootstrapGuard    bootstrapGuard
+	foreignCaller     atomic.Pointer[string]
 	links             links
 	incoming          snapshotReceiver
 	broadcastReceiver broadcastReceiver

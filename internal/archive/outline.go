@@ -50,9 +50,9 @@ func (o Outline) NeverServed() bool {
 	return o.Parent != 0 && o.Base.Index == 0 && (!o.RestoredTo.IsZero() || o.LastWrite.IsZero())
 }
 
-// follows reports whether the timeline was begun as the successor of another.
-func (o Outline) follows(earlier Outline) bool {
-	return o.Parent == earlier.Cluster || slices.Contains(o.Supersedes, earlier.Cluster)
+// Follows reports whether the timeline was begun as the successor of another.
+func (l Line) Follows(earlier ClusterID) bool {
+	return l.Parent == earlier || slices.Contains(l.Supersedes, earlier)
 }
 
 // Outlines describe all timelines of an archive, the oldest first.
@@ -108,7 +108,7 @@ func (all Outlines) Heads() Outlines {
 		return slices.ContainsFunc(all, func(next Outline) bool {
 			end, isClosed := next.Closes[o.Cluster]
 			return isClosed && o.End <= end ||
-				next.follows(o) && o.LastWrite.Sub(next.Created) <= clockNoise*time.Millisecond
+				next.Follows(o.Cluster) && o.LastWrite.Sub(next.Created) <= clockNoise*time.Millisecond
 		})
 	})
 }

@@ -46,6 +46,7 @@ func (n *Node) answer() inquiry.Answer {
 	a.Incarnation = id.Incarnation
 	a.ClusterID = id.ClusterID
 	a.Parent = id.Parent
+	a.Created = id.Created
 	a.Restored = id.Restored
 	a.Quarantine = id.Quarantine
 	a.FreeBytes = uint64(max(n.space.Available(), 1))

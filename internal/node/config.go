@@ -159,6 +159,7 @@ func (c Config) dirOptions() datadir.Options {
 		ShortOfSpace: c.shortOfSpace,
 		Existing:     c.existing,
 		ClusterID:    c.clusterID,
+		Now:          c.env().Wall(),
 		Installation: c.Installation,
 		HasArchive:   c.Archive != "",
 		RenamedFrom:  c.renamedFrom,

@@ -6,9 +6,12 @@ import (
 	"maps"
 	"slices"
 
+	"go.uber.org/zap"
+
 	"redoubt/internal/archive"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/lineage"
+	"redoubt/internal/node/oneline"
 	"redoubt/internal/system/clock"
 	"redoubt/raftnode/transport"
 )
@@ -38,6 +41,26 @@ func (s *starter) openArchive() (err error) {
 	}
 	s.offline, err = c.RecoveryOptions()
 	return err
+}
+
+// findSuccessor returns the value of start.Facts.SuccessorBegan. An outage of the archive must not stop a restart, so it
+// only leaves a warning. The archiver then raises an alarm if it finds a successor.
+func (s *starter) findSuccessor(ctx context.Context) int64 {
+	cluster := archive.ClusterID(s.found.Identity.ClusterID)
+	a, _ := s.cfg.archiveConfig() // forStart has checked it
+	if a.Store == nil || cluster == 0 || s.directory().Foreign {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, archiveCheckTimeout)
+	defer cancel()
+	next, err := lineage.FindSuccessor(ctx, s.cfg.env().Mount(a.Store), s.cfg.Installation, cluster)
+	if err != nil {
+		s.cfg.Logger.Warn("starting without checking the archive for a successor", zap.Error(oneline.Error(err)))
+	}
+	if next == nil {
+		return 0
+	}
+	return next.Created.UnixMilli()
 }
 
 // succession returns archiver.Config.Succession.

@@ -28,7 +28,7 @@ const (
 // A rival is another cluster that has taken over this cluster's members. The handshake keeps the two from mixing, but
 // they could still serve side by side or in turns, each hiding the other's writes. A rival can appear at any time, so
 // this is no part of start.Decide: the node looks before it opens its data, and then for as long as it runs. Only the
-// members' own addresses are asked, so a copy that runs elsewhere has no effect.
+// members' own addresses are asked, and by a sole voter those that call it, so a copy that runs elsewhere has no effect.
 
 // checkRivals returns an error if a rival forbids the node to open its data.
 func (n *Node) checkRivals(ctx context.Context) error {
@@ -54,8 +54,15 @@ func (n *Node) watchRivals(ctx context.Context) {
 				n.group.Fail(err)
 				return
 			}
-			if n.Leading() {
+			if n.Leading() && n.isAwaitedFounder(a) {
 				n.checkBootstrap(a, own)
+			}
+		}
+		if caller := n.group.TakeForeignCaller(); caller != nil && n.Leading() {
+			for _, a := range n.askPeers(ctx, map[uint64]string{0: *caller}, 0) {
+				if n.isFormerPeer(a) {
+					n.checkBootstrap(a, n.ownCopy())
+				}
 			}
 		}
 	}
@@ -117,15 +124,29 @@ func listsMember(a inquiry.Answer, addr string) bool {
 	return slices.ContainsFunc(a.Roster().Members, func(m raftnode.Member) bool { return m.RaftAddr == addr })
 }
 
-// checkBootstrap halts the cluster if an initial member that it has never admitted holds unrelated writes. The other
-// initial members then started over while the survivor was down: on empty directories, or from the backup that all of
-// them had been restored from.
-func (n *Node) checkBootstrap(a inquiry.Answer, own history.Copy) {
+// isAwaitedFounder reports whether an answer comes from an initial member that the cluster has never admitted.
+func (n *Node) isAwaitedFounder(a inquiry.Answer) bool {
 	founders, _ := datadir.ParseCluster(n.id.Cluster) // a node that has only joined has none
-	other := a.Data()
-	neverAdmitted := slices.ContainsFunc(n.group.Members(), func(m raftnode.Member) bool {
+	return slices.ContainsFunc(n.group.Members(), func(m raftnode.Member) bool {
 		return m.Incarnation == 0 && m.RaftAddr == a.Addr && founders[m.ID] == a.Addr
 	})
+}
+
+// isFormerPeer reports whether an answer comes from a cluster that had a member at this node's address before this node
+// bootstrapped its own. A mistyped address has never had a member, and a drill or a clone is younger than its original.
+func (n *Node) isFormerPeer(a inquiry.Answer) bool {
+	hadAddress := slices.ContainsFunc(a.Roster().Members, func(m raftnode.Member) bool {
+		return m.RaftAddr == n.cfg.RaftAdvertise && m.Incarnation != 0
+	})
+	hasBootstrapped := n.id.Members == nil && !n.id.Restored
+	return hadAddress && hasBootstrapped && a.Created < n.id.Created
+}
+
+// checkBootstrap halts the cluster if a node that it has never admitted holds unrelated writes. The initial members then
+// started over while that survivor was down: on empty directories, or from the backup that all of them had been restored
+// from.
+func (n *Node) checkBootstrap(a inquiry.Answer, own history.Copy) {
+	other := a.Data()
 	// A restore is meant to give up the writes of the parent cluster, but not those of an earlier, identical restore.
 	startedOver := len(own.Epochs) > 0 && (own.Parent.Cluster == 0 || other.Cluster == own.Cluster)
 	isSameDeployment := other.Installation == own.Installation && listsMember(a, own.Holder.Addr)
@@ -133,7 +154,7 @@ func (n *Node) checkBootstrap(a inquiry.Answer, own history.Copy) {
 	// The inherited writes, or an uncommitted one of a deposed leader, are no evidence.
 	hasOwnWrites := other.UpTo(other.Durable, other.LastWrite).Newest().Index > own.Parent.Index
 	lacksAllWrites := gap.Proven && gap.After.Index <= own.Parent.Index
-	if !neverAdmitted || !startedOver || !isSameDeployment || !hasOwnWrites || !lacksAllWrites {
+	if !startedOver || !isSameDeployment || !hasOwnWrites || !lacksAllWrites {
 		return
 	}
 	first := own.Epochs[0]

@@ -102,8 +102,9 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 //   - Existing data is never deleted. It is set aside, and only after the cluster has admitted the new incarnation or
 //     the recovery has succeeded.
 //
-// An ordinary restart on a healthy directory skips the protocol (see start.NeedsAnswers): if the directory is stale,
-// peers reject it in the Raft handshake. In all other cases run repeats these steps:
+// An ordinary restart on a healthy directory skips the protocol (see start.NeedsAnswers), unless the archive shows a
+// successor: if the directory is stale, peers reject it in the Raft handshake. In all other cases run repeats these
+// steps:
 //
 //  1. Gather facts. The starter inspects the directory, surveys every address it knows (initial members, seeds, stored
 //     peers and nodes that recently dialled it) and, if it might bootstrap, reads the archive.
@@ -150,13 +151,14 @@ type starter struct {
 	announced  uint64
 	incumbent  sighting
 
-	choice       history.Choice
-	recovery     *history.Step // nil unless the node takes part in the choice
-	recoverer    *recoverer    // likewise
-	described    recovery.Description
-	describedDir *start.Directory // the state of the directory when it was described
-	sawSuccessor bool
-	freeBytes    uint64
+	choice         history.Choice
+	recovery       *history.Step // nil unless the node takes part in the choice
+	recoverer      *recoverer    // likewise
+	described      recovery.Description
+	describedDir   *start.Directory // the state of the directory when it was described
+	sawSuccessor   bool
+	successorBegan int64 // see start.Facts
+	freeBytes      uint64
 
 	waitsFor string
 	logged   string
@@ -195,7 +197,11 @@ func newStarter(given Config) (*starter, error) {
 }
 
 func (s *starter) prepare(ctx context.Context) (*Node, error) {
-	if !s.needsAnswers() {
+	needsAnswers := s.needsAnswers()
+	if s.recovery == nil {
+		s.successorBegan = s.findSuccessor(ctx)
+	}
+	if !needsAnswers && s.successorBegan == 0 {
 		if err := s.checkSeeds(ctx); err != nil {
 			return nil, errors.Join(err, s.cfg.closeListener())
 		}
@@ -255,10 +261,12 @@ func (s *starter) describeDirectory() (err error) {
 	if s.describedDir != nil && *s.describedDir == dir {
 		return nil
 	}
-	s.described, err = recovery.Describe(s.offline, s.found, s.recovery != nil || dir.Superseded)
+	s.described, err = recovery.Describe(s.offline, s.found, s.recovery != nil || s.mayBeReplaced())
 	s.describedDir = &dir
 	return err
 }
+
+func (s *starter) mayBeReplaced() bool { return s.found.Identity.Superseded || s.successorBegan != 0 }
 
 func (s *starter) ownCopy() history.Copy {
 	c := s.described.Copy
@@ -312,7 +320,7 @@ func (s *starter) openAgent(peers *transport.TCP) (err error) {
 		s.cfg.Starting(s.agent)
 	}
 	s.survey = &survey{cfg: &s.cfg, founders: s.given.Cluster, settings: s.settings, agent: s.agent, client: s.client}
-	s.survey.seeksSuccessor = s.found.Identity.Superseded
+	s.survey.seeksSuccessor = s.mayBeReplaced()
 	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
 	if !s.directory().Foreign { // otherwise they are the members of the original
 		s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
@@ -426,13 +434,14 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	s.agent.Set(s.answer())
 	waited := time.Since(s.began)
 	f = start.Facts{
-		Dir:          s.identifyByState(s.directory()),
-		Copy:         s.ownCopy(),
-		Step:         s.recovery,
-		Timeline:     s.found.Timeline,
-		Settings:     s.settings,
-		NewClusterID: s.newID,
-		Announced:    s.announced,
+		Dir:            s.identifyByState(s.directory()),
+		Copy:           s.ownCopy(),
+		Step:           s.recovery,
+		Timeline:       s.found.Timeline,
+		Settings:       s.settings,
+		NewClusterID:   s.newID,
+		Announced:      s.announced,
+		SuccessorBegan: s.successorBegan,
 	}
 	if f.Dir.Foreign && f.Step == nil {
 		return f, nil

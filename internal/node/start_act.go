@@ -130,7 +130,7 @@ func (s *starter) admission(ctx context.Context, d start.Decision, incarnation u
 	witness := s.survey.answerOf(d.Peer)
 	seeds := s.survey.seeds(d.Peer)
 	// Do not wait for a leader that needs our vote.
-	if dir := directoryFacts(s.found); dir.Condition == start.Suspect && s.recovery == nil && !dir.Superseded {
+	if directoryFacts(s.found).Condition == start.Suspect && s.recovery == nil && !s.mayBeReplaced() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, s.began.Add(resumeWait+2*s.cfg.ElectionTimeout))
 		defer cancel()

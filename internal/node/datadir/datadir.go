@@ -27,6 +27,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -76,6 +77,9 @@ type Identity struct {
 	Incarnation uint64 `json:"incarnation"`
 	Cluster     string `json:"cluster"` // Config.Cluster of the first start
 	Initialized bool   `json:"initialized"`
+	// Created is when the directory got its identity, in Unix milliseconds. It is 0 after a restore, and in the
+	// directories of releases up to 0.11.0.
+	Created int64 `json:"created,omitempty"`
 	// FounderID is the ID under which Config.Cluster lists the node, if the cluster has given it another one.
 	FounderID uint64 `json:"founder_id,omitempty"`
 	// Others is set if the cluster has other members, which may remember what this node has lost.
@@ -154,6 +158,7 @@ type Options struct {
 	Cluster   map[uint64]string // the initial members; empty for a single or joined node
 	Existing  bool              // the directory must have an identity
 	ClusterID uint64            // for a new identity; 0: derived from Cluster, or random without one
+	Now       time.Time         // likewise
 	// ShortOfSpace removes the snapshots, which may pin the space that the node needs in order to start.
 	ShortOfSpace bool
 
@@ -331,6 +336,7 @@ func (d *Dir) create(opts Options) error {
 		NodeID:      opts.NodeID,
 		Incarnation: d.rand() | 1,
 		Cluster:     FormatCluster(opts.Cluster),
+		Created:     opts.Now.UnixMilli(),
 	}
 	d.id.Others = len(opts.Cluster) > 1
 	switch {

@@ -130,6 +130,7 @@ func (d *Dir) TakePlace(place Place, now time.Time) (setAside string, err error)
 	if err != nil {
 		return "", err
 	}
+	s.Next.Created = now.UnixMilli()
 	s.Next.ArchiveDir = d.storedIdentity().ArchiveDir
 	if s.SetAside, err = d.chooseSetAside(now); err != nil {
 		return "", err

@@ -66,6 +66,7 @@ type Answer struct {
 	Incarnation uint64              `json:"incarnation,omitempty"`
 	ClusterID   uint64              `json:"cluster_id,omitempty"`
 	Parent      datadir.Parent      `json:"parent,omitzero"`    // the cluster from which ClusterID was restored
+	Created     int64               `json:"created,omitempty"`  // see datadir.Identity
 	Restored    bool                `json:"restored,omitempty"` // the directory itself was restored or recovered
 	Quarantine  *datadir.Quarantine `json:"hold,omitempty"`     // inherited by joining nodes
 

@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
+	"redoubt/internal/shard"
 )
 
 // QuietPeriod is how long an archive must stay unchanged before its cluster is considered stopped. It exceeds the
@@ -96,6 +97,39 @@ func ReadOutlines(ctx context.Context, store objectstore.Store) (archive.Outline
 		return nil, err
 	}
 	return reader.Outlines(ctx)
+}
+
+// FindSuccessor returns the timeline of an installation that has replaced a cluster and gone into service, unless the
+// cluster has archived a write since. It returns nil if there is none.
+func FindSuccessor(
+	ctx context.Context, location objectstore.Store, installation string, cluster archive.ClusterID,
+) (*archive.Outline, error) {
+	ids, err := archive.ListShards(ctx, location)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range append(ids, uint32(shard.Home)) {
+		reader, err := archive.OpenReader(ctx, archive.ShardStore(location, id), archive.Identities{})
+		if errors.Is(err, archive.ErrNoArchive) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		// Every restart comes here, so the manifests settle the usual case.
+		follows := func(line archive.Line) bool { return line.Follows(cluster) }
+		if !slices.ContainsFunc(reader.Lines(), follows) {
+			continue
+		}
+		lines, err := reader.Outlines(ctx)
+		if err != nil || slices.Contains(lines.Heads().Clusters(), cluster) {
+			return nil, err
+		}
+		if next, found := lines.Successor(cluster); found && next.Owner() == installation {
+			return &next, nil
+		}
+	}
+	return nil, nil
 }
 
 // Succession decides whether a manually restored or recovered cluster replaces the archived cluster or is only a copy

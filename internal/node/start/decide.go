@@ -43,7 +43,7 @@ func Decide(f Facts) Decision {
 		return f.recover()
 	case f.Dir.Foreign:
 		return wait(IsCopy, nil)
-	case f.Dir.Superseded:
+	case f.Dir.Superseded, f.isReplacedInArchive():
 		return f.recover()
 	case !NeedsAnswers(f.Dir, f.Settings):
 		return Decision{Action: Resume}

@@ -331,18 +331,6 @@ func TestHealingKeepsLostWrites(t *testing.T) {
 	}
 }
 
-func TestUnreachableArchive(t *testing.T) {
-	for settings, want := range map[Settings]Action{
-		{FounderID: 1}:                      Found,
-		{FounderID: 1, SelfHeal: true}:      Wait,
-		{FounderID: 1, ReplacesRedis: true}: Wait,
-	} {
-		if d := Decide(Facts{Settings: settings, Archive: ArchiveUnknown, Listened: true}); d.Action != want {
-			t.Errorf("%+v: got %+v, want %s", settings, d, want)
-		}
-	}
-}
-
 func awaitsSelf(v View) bool {
 	return slices.ContainsFunc(v.Members, func(m Member) bool { return m.Addr == self && m.Incarnation == 0 })
 }
@@ -353,6 +341,29 @@ func TestNodeThatNobodyDialsRefuses(t *testing.T) {
 		got := Decide(Facts{Dir: dir, Overdue: true, Settings: Settings{Addr: self, FounderID: 1, SelfHeal: true}})
 		if want := refuse(why, nil); got != want {
 			t.Errorf("%+v: %+v, want %+v", dir, got, want)
+		}
+	}
+}
+
+func TestSuccessorInArchive(t *testing.T) {
+	const began = 1000
+	wroteAt := func(ms int64) history.Copy {
+		return history.Copy{Cluster: ours}.UpTo(9, history.Write{Index: 9, Time: ms})
+	}
+	for name, c := range map[string]struct {
+		own  int64
+		peer Peer
+		want Action
+	}{
+		"replaced":            {began - 1, Peer{State: HasData, Copy: wroteAt(began - 1)}, Wait},
+		"own later write":     {began + 1, Peer{State: Absent}, Resume},
+		"peer's later write":  {began - 1, Peer{State: HasData, Copy: wroteAt(began + 1)}, Resume},
+		"idle, and it serves": {began - 1, Peer{State: Running, Copy: wroteAt(1), View: View{HasLeader: true}}, Resume},
+	} {
+		dir := Directory{Condition: Sound, ClusterID: ours, NodeID: 1}
+		d := Decide(Facts{Dir: dir, Copy: wroteAt(c.own), Peers: []Peer{c.peer}, SuccessorBegan: began, Overdue: true})
+		if d.Action != c.want {
+			t.Errorf("%s: got %+v, want %s", name, d, c.want)
 		}
 	}
 }

@@ -10,7 +10,10 @@ type Facts struct {
 	Peers    []Peer // every address that was asked, except the node's own
 	Archive  Archive
 
-	// Copy describes the directory. Its log has been read if there is a Step, or if Dir.Superseded is set.
+	// SuccessorBegan is when another cluster replaced the directory's in the archive, in Unix milliseconds, or 0.
+	SuccessorBegan int64
+
+	// Copy describes the directory. Its log has been read if there is a Step, or a sign of a successor.
 	Copy history.Copy
 	// Choice is the ID of the configured recovery token, or 0. Step is its part that concerns this node, or nil.
 	Choice    uint32

@@ -14,6 +14,8 @@ const (
 		"kept or given up. Run `redoubt recover --plan` for a token with which this node joins it"
 	WasReplaced Reason = "another cluster has replaced that of this data directory, but does not answer now. " +
 		"Start it, or restart this node if it is gone for good"
+	ReplacedInArchive Reason = "the archive shows that another cluster has replaced that of this data directory, which " +
+		"would serve outdated data. Use that cluster, or run `redoubt recover --plan` to choose between the two"
 )
 
 // recover decides for a node that takes part in a Step, or that has seen its cluster replaced.
@@ -26,11 +28,23 @@ func (f Facts) recover() Decision {
 		return wait(NoCluster, nil)
 	case f.Step != nil:
 		return Decision{Action: Recover}
+	case f.isReplacedInArchive():
+		return wait(ReplacedInArchive, nil)
 	case !f.Overdue:
 		return wait(WasReplaced, nil)
 	}
 	f.Dir.Superseded = false
 	return Decide(f)
+}
+
+// isReplacedInArchive reports whether a successor began after the last write of the directory's cluster. If that cluster
+// has written since, or still serves, the successor may be a drill, which must not stop it.
+func (f Facts) isReplacedInArchive() bool {
+	hasLaterWrite := func(c history.Copy) bool { return c.Newest().Time > f.SuccessorBegan }
+	isInUse := func(p *Peer) bool {
+		return p.Copy.Cluster == f.Dir.ClusterID && (p.View.HasLeader || hasLaterWrite(p.Copy))
+	}
+	return f.SuccessorBegan != 0 && !hasLaterWrite(f.Copy) && f.find(isInUse) == nil
 }
 
 // isSuccessor reports whether a peer belongs to the cluster that takes the place of this node's.

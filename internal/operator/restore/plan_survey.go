@@ -98,6 +98,13 @@ func (m member) peers() (addrs []string) {
 	if m.Claimant != "" {
 		addrs = append(addrs, m.Claimant)
 	}
+	if halt := m.data.Halt; halt != nil { // a sole voter that has started over does not list its former peers
+		for _, l := range halt.Losses {
+			if l.Holder.Node != 0 && l.Holder.Addr != m.RaftAddr {
+				addrs = append(addrs, l.Holder.Addr)
+			}
+		}
+	}
 	return addrs
 }
 
