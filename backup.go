@@ -15,7 +15,6 @@ import (
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/shard"
-	"redoubt/raftnode"
 )
 
 // BackupHeader describes a backup.
@@ -378,21 +377,15 @@ func shardStores(ctx context.Context, source ArchiveSource, others []string) (ma
 	return stores, nil
 }
 
-// Survivor is the data directory of a stopped node whose cluster has permanently lost its majority. It is locked until
-// Close.
+// Survivor is the data directory of a stopped node. It is locked until Close.
 type Survivor struct {
-	ClusterID, NodeID uint64
-	// Members is the cluster's membership as last known to this node.
-	Members []raftnode.Member
-	// Committed is the last log index that this node knew to be committed. Last is the end of its log, which may never
-	// have been acknowledged. Entries that reached only other nodes are lost.
-	Committed uint64
-	Last      raftnode.Position
+	ClusterID uint64
+	// LastIndex is the end of the node's log, which may never have been acknowledged.
+	LastIndex uint64
 	// Corrupt is the reason the state is marked corrupt, or "".
 	Corrupt string
 
-	// Internal is not part of the API.
-	Internal *recovery.Survivor
+	dir *recovery.Survivor
 }
 
 // OpenSurvivor opens cfg.DataDir, whose node must be stopped. Opening it does not change the data.
@@ -405,42 +398,30 @@ func OpenSurvivor(cfg Config) (*Survivor, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Survivor{s.ClusterID, s.NodeID, s.Members, s.Committed, s.Last, s.Corrupt, s}, nil
+	return &Survivor{ClusterID: s.ClusterID, LastIndex: s.Last.Index, Corrupt: s.Corrupt, dir: s}, nil
 }
 
-// Recover converts the directory into a new single-node cluster with the given node id, and returns the new cluster id.
-// It applies the whole log, including entries that were never acknowledged.
-//
-// The old files are kept in the before-recovery subdirectory, and UndoRecovery can restore them until the new node is
-// started. If Recover fails, either the directory is unchanged or the next process to use it completes the recovery.
-func (s *Survivor) Recover(nodeID uint64) (clusterID uint64, err error) {
-	return s.Internal.Recover(nodeID)
-}
-
-// UndoRecovery returns the directory cfg.DataDir to its state before Survivor.Recover. It fails if the node was
-// started in the meantime.
-func UndoRecovery(cfg Config) error {
+// Restore is like the function Restore, but takes the survivor's state and applies its whole log. It accepts a corrupt
+// state, unless its rows fail their checksums. cfg.DataDir must be another directory.
+func (s *Survivor) Restore(cfg Config) (clusterID uint64, err error) {
 	opts, err := cfg.resolve().RecoveryOptions()
 	if err != nil {
-		return err
+		return 0, err
 	}
-	return recovery.Undo(opts)
+	clusterID, err = s.dir.Restore(opts)
+	return clusterID, oneline.Error(err)
 }
-
-// Trust lets Recover use a state that is marked corrupt. Use it when the nodes have diverged and no majority agrees on
-// the correct state.
-func (s *Survivor) Trust() { s.Internal.Trust() }
 
 // FirstFailing searches the log for an entry that the node cannot execute. It returns the index of the entry and the
 // reason, or the index 0 if there is none. It calls begin before each entry, because an entry may also kill the
 // process, for example by exhausting its memory. The directory is left unchanged.
 func (s *Survivor) FirstFailing(begin func(index uint64)) (index uint64, why, err error) {
-	return s.Internal.FirstFailing(begin)
+	return s.dir.FirstFailing(begin)
 }
 
 // Skip replaces a log entry that no node can execute with an empty one. It must be called on every node before any of
 // them restarts.
-func (s *Survivor) Skip(index uint64) error { return s.Internal.Skip(index) }
+func (s *Survivor) Skip(index uint64) error { return s.dir.Skip(index) }
 
 // Close unlocks the directory.
-func (s *Survivor) Close() error { return s.Internal.Close() }
+func (s *Survivor) Close() error { return s.dir.Close() }

@@ -203,8 +203,8 @@ func TestRestoreRefusals(t *testing.T) {
 	}
 }
 
-// TestRecover makes a new cluster from the directory of one node out of three.
-func TestRecover(t *testing.T) {
+// TestRestoreFromDirectory makes a new cluster from the directory of one node out of three, which stays usable.
+func TestRestoreFromDirectory(t *testing.T) {
 	t.Parallel()
 	c := startTrio(t)
 	c.fill(1, 50)
@@ -214,7 +214,7 @@ func TestRecover(t *testing.T) {
 	c.fill(2, 50)
 	if got := c.do(2, "GET", "key49"); !strings.HasPrefix(got, "2 ") {
 		// The other two may have committed the writes alone.
-		t.Fatalf("before the recovery key49 is %.10q", got)
+		t.Fatalf("before the restore key49 is %.10q", got)
 	}
 	cfg := c.config(2)
 	if _, err := recovery.OpenSurvivor(offline(t, cfg)); err == nil || !strings.Contains(err.Error(), "in use") {
@@ -228,20 +228,16 @@ func TestRecover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.Last.Index < last.Commit || s.ClusterID != last.ClusterID || s.NodeID != 3 || len(s.Members) != 3 {
+	if s.Last.Index < last.Commit || s.ClusterID != last.ClusterID {
 		t.Errorf("found %+v, the node was at %+v", s, last)
 	}
-	id, err := s.Recover(3)
+	copied := Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0", RequestTimeout: cfg.RequestTimeout}
+	id, err := s.Restore(offline(t, copied))
 	if err = errors.Join(err, s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := recovery.OpenSurvivor(offline(t, cfg)); err == nil ||
-		!strings.Contains(err.Error(), datadir.BeforeRecovery) {
-		t.Errorf("a second recovery: %v", err)
-	}
-	cfg.Cluster = nil
 	r := &trio{t: t}
-	if r.nodes[2], err = open(cfg); err != nil {
+	if r.nodes[2], err = open(copied); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { r.stop(2) })
@@ -257,34 +253,13 @@ func TestRecover(t *testing.T) {
 	if _, err := r.nodes[2].state.Check(func() error { return nil }); err != nil {
 		t.Error(err)
 	}
-}
-
-// TestRecoverUndone puts the files back that Recover has replaced, and the old cluster goes on.
-func TestRecoverUndone(t *testing.T) {
-	t.Parallel()
-	c := startTrio(t)
-	c.fill(1, 20)
-	cfg := c.config(2)
-	c.stop(2)
-	s, err := recovery.OpenSurvivor(offline(t, cfg))
-	if err == nil {
-		_, err = s.Recover(9)
+	for _, i := range []int{1, 2} {
+		if c.nodes[i], err = open(c.config(i)); err != nil {
+			t.Fatal(err)
+		}
+		c.gone[i] = false
 	}
-	if err = errors.Join(err, s.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if err := recovery.Undo(offline(t, cfg)); err != nil {
-		t.Fatal(err)
-	}
-	if c.nodes[2], err = open(cfg); err != nil {
-		t.Fatal(err)
-	}
-	c.gone[2] = false
-	c.stop(0) // so that the third one is needed
 	c.eventually("the old cluster goes on", func() bool { return c.do(2, "SET", "after", "1") == "OK" })
-	if got := c.do(1, "GET", "key19"); !strings.HasPrefix(got, "1 ") {
-		t.Errorf("key19 is %.10q", got)
-	}
 }
 
 // TestBackupEndsWithoutRoom: a backup that nobody reads keeps no files of a node whose disk runs short.

@@ -21,6 +21,8 @@ var (
 	errNodeID  = resp.NewError("ERR invalid node id")
 	errAddress = resp.NewError("ERR invalid address: it is host:port")
 	errSyntax  = resp.NewError("ERR syntax error")
+
+	errAcceptLoss = resp.NewError("ERR RAFT ACCEPT-LOSS no longer ends a halt. " + history.PlanAdvice)
 )
 
 // memberCommands executes the subcommands of RAFT that change the membership.
@@ -31,7 +33,6 @@ type memberCommands struct {
 			claim healing.Claim, node raftnode.Member, description []byte, timeout time.Duration,
 		) (raftnode.Member, *healing.Refusal)
 		Readmit(raftAddr string, timeout time.Duration) (bool, error)
-		AcceptLoss(fork history.ForkID, timeout time.Duration) error
 		Membership() ([]byte, error)
 		Version() uint32
 	}
@@ -63,12 +64,8 @@ func (c *memberCommands) execute(sub string, args [][]byte) resp.Reply {
 		return c.addCommand(args[0], args[1:])
 	case sub == "READMIT" && len(args) == 1:
 		return c.readmitCommand(string(args[0]))
-	case sub == "ACCEPT-LOSS" && len(args) == 1:
-		fork, err := strconv.ParseUint(string(args[0]), 16, 64)
-		if err != nil {
-			return resp.NewError("ERR invalid id of a loss: see redoubt status")
-		}
-		return okOr(c.group.AcceptLoss(history.ForkID(fork), c.timeout))
+	case sub == "ACCEPT-LOSS":
+		return errAcceptLoss
 	case sub == "CHALLENGE" && len(args) == 1:
 		return c.gate.Challenge(args[0])
 	case sub == "JOIN":

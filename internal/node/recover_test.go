@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -71,6 +70,26 @@ func aloneOn(t *testing.T, disk vfs.FS, words ...string) (resp.Reply, uint64) {
 	return req.Replies[0], n.id.ClusterID
 }
 
+// recoverInPlace replaces the content of a directory as the builder of a token does, and returns the new cluster's ID.
+// The result also has BeforeRecovery, like the replacements that earlier releases may have left unfinished.
+func recoverInPlace(t *testing.T, opts recovery.Options) (clusterID uint64) {
+	t.Helper()
+	_, err := datadir.FillOver(opts.FS, opts.Rand, opts.Root, opts.Now(), func(old *datadir.Dir, root string) error {
+		opts.Root = root
+		if err := recovery.CopyDirectory(opts, old); err != nil {
+			return err
+		}
+		if err := opts.FS.MkdirAll(opts.FS.PathJoin(root, datadir.BeforeRecovery), 0o700); err != nil {
+			return err
+		}
+		return datadir.Amend(opts.FS, root, func(id *datadir.Identity) { clusterID = id.ClusterID })
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return clusterID
+}
+
 // TestRecoverIsWholeOrNotThere cuts the power at each step of a recovery. The next start finds the old node or the new
 // one, with all data, and not before the decision the one and after it the other.
 func TestRecoverIsWholeOrNotThere(t *testing.T) {
@@ -80,14 +99,7 @@ func TestRecoverIsWholeOrNotThere(t *testing.T) {
 	cuts := &crashes{disk: disk}
 	opts := offline(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
 	opts.FS = errorfs.Wrap(memfs.AtomicRenames(disk), cuts)
-	s, err := recovery.OpenSurvivor(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	id, err := s.Recover(1)
-	if err = errors.Join(err, s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	id := recoverInPlace(t, opts)
 	decided := 0
 	tried := 0
 	stride := 4
@@ -106,76 +118,15 @@ func TestRecoverIsWholeOrNotThere(t *testing.T) {
 		if _, err := after.Stat("data/replacement"); err == nil {
 			t.Fatalf("cut %d of %d: the start has left an unfinished recovery", i, len(cuts.after))
 		}
+		if _, err := after.Stat("data/" + datadir.BeforeRecovery); (err == nil) != (cluster == id) {
+			t.Fatalf("cut %d of %d: the directory mixes old and new files", i, len(cuts.after))
+		}
 		if cluster == id {
 			decided++
 		}
 	}
 	if decided == 0 || decided == tried {
 		t.Errorf("%d of %d cuts were after the decision", decided, tried)
-	}
-}
-
-// TestUndoOfUsedRecovery: a recovered node that has run keeps what it has taken.
-func TestUndoOfUsedRecovery(t *testing.T) {
-	t.Parallel()
-	cfg := Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"}
-	for range 2 {
-		n, err := open(cfg)
-		if err == nil {
-			err = errors.Join(n.requests.Do(&fsm.Request{Calls: []fsm.Call{call("SET", "key", "value")}}), n.Close())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := recovery.Undo(offline(t, cfg)); err == nil || !strings.Contains(err.Error(), "no recovery to undo") &&
-			!strings.Contains(err.Error(), "has run since") {
-			t.Errorf("undo: %v", err)
-		}
-		s, err := recovery.OpenSurvivor(offline(t, cfg))
-		if err != nil && strings.Contains(err.Error(), datadir.BeforeRecovery) {
-			return
-		}
-		if err == nil {
-			_, err = s.Recover(1)
-			err = errors.Join(err, s.Close())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Error("a second recovery replaces what the first one has kept")
-}
-
-// TestUndoAfterPowerFailure: a power failure makes a node that syncs its log late forget its vote, and not that it has
-// run.
-func TestUndoAfterPowerFailure(t *testing.T) {
-	t.Parallel()
-	cfg := Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"}
-	run := func() {
-		n, err := open(cfg)
-		if err == nil {
-			err = errors.Join(n.requests.Do(&fsm.Request{Calls: []fsm.Call{call("SET", "key", "value")}}), n.Close())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	run()
-	s, err := recovery.OpenSurvivor(offline(t, cfg))
-	if err == nil {
-		_, err = s.Recover(1)
-		err = errors.Join(err, s.Close())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	run()
-	if err := os.WriteFile(filepath.Join(cfg.DataDir, datadir.LogDir, "UNSYNCED"), []byte("an earlier start"),
-		0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := recovery.Undo(offline(t, cfg)); err == nil || !strings.Contains(err.Error(), "has run since") {
-		t.Errorf("undo: %v", err)
 	}
 }
 
@@ -194,14 +145,7 @@ func TestRecoverWithLogOnDisk(t *testing.T) {
 		}
 		return nil
 	}))
-	s, err := recovery.OpenSurvivor(opts)
-	if err == nil {
-		_, err = s.Recover(1)
-		err = errors.Join(err, s.Close())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	recoverInPlace(t, opts)
 	if got, _ := aloneOn(t, disk, "GET", "key"); string(got.Bytes)+got.Text != "value" {
 		t.Errorf("the value is %q", got.Bytes)
 	}

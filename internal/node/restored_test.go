@@ -22,14 +22,7 @@ func TestReservationSurvivesPowerCuts(t *testing.T) {
 	aloneOn(t, disk, "SET", "key", "recovered")
 	opts := offline(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
 	opts.FS = disk
-	s, err := recovery.OpenSurvivor(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = s.Recover(1)
-	if err := errors.Join(err, s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	recoverInPlace(t, opts)
 	aloneOn(t, disk, "APPEND", "key", " and used")
 
 	cuts := &crashes{disk: disk}
@@ -42,9 +35,6 @@ func TestReservationSurvivesPowerCuts(t *testing.T) {
 		opts.FS = cuts.after[i]
 		if err := recovery.Reserve(opts, reservation); err != nil {
 			t.Fatalf("cut %d: %v", i, err)
-		}
-		if err := recovery.Undo(opts); err == nil {
-			t.Fatalf("cut %d: a recovery that has taken writes was undone", i)
 		}
 		d, err := datadir.Lock(opts.FS, opts.Rand, opts.Root)
 		if err != nil {

@@ -90,7 +90,7 @@ func (s Source) IsIn(c Copy) bool {
 
 // Consent records what the operator has given up in favour of a cluster.
 type Consent struct {
-	// Choice is the ID of the Choice that has built the cluster, or 0 after `redoubt recover`.
+	// Choice is the ID of the Choice that has built the cluster, or 0 if no token has built it.
 	Choice uint32 `json:"i,omitempty"`
 	// Expires is that of the Choice, or of one planned when the cluster was built. It orders the two among others.
 	Expires  int64    `json:"e,omitempty"`

@@ -29,7 +29,7 @@ type Loss struct {
 	LastWrite Write  `json:"last_write"`
 }
 
-// Waiver records that the operator has accepted the losses at a fork.
+// Waiver records that the operator has accepted the losses at a fork. Only releases up to 0.11.0 propose it.
 type Waiver struct {
 	Fork ForkID `json:"fork"`
 	Time int64  `json:"time"`

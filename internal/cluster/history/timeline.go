@@ -26,9 +26,10 @@
 //  1. A member discovers that another member or the archive holds writes that its own branch lacks. It persists the
 //     evidence and halts. So does the member with those writes, called the witness.
 //  2. The leader logs the Loss, which halts every member of its branch even if the witness goes away.
-//  3. The operator chooses a branch, and the nodes build a new cluster from it. Alternatively the leader logs a Waiver,
-//     which marks the last shared epoch.
-//  4. The mark is part of the Timeline. A witness that sees it abandons its directory, however late it returns.
+//  3. The operator chooses a branch, and the nodes build a new cluster from it.
+//
+// A Waiver in the log of an earlier release, or a start with --accept-loss, marks the last shared epoch instead. The
+// mark is part of the Timeline. A witness that sees it abandons its directory, however late it returns.
 //
 // # Discarding a copy
 //

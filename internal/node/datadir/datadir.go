@@ -63,7 +63,7 @@ const (
 	RolloverFile = "ROLLOVER"
 	// FirstState is the name of the state in a new directory.
 	FirstState = statePrefix + "1"
-	// BeforeRecovery holds what a recovery has replaced. It is a complete data directory.
+	// BeforeRecovery is a complete data directory, which `redoubt recover` of a release up to 0.11.0 has replaced.
 	BeforeRecovery = "before-recovery"
 )
 

@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/storage/atomicfile"
 )
 
-// A recovery, and undoing one, replace everything in a data directory. The new content is built in the subdirectory
+// A recovery replaces everything in a data directory. The new content is built in the subdirectory
 // replacementDir, which is a complete data directory itself. The commit point is one write of the file NODE. Before
 // that write the old content is complete and valid. After it the new content is valid, and the next process that locks
 // the directory completes an interrupted replacement. Files are linked or copied rather than moved, so that the
@@ -125,18 +125,6 @@ func (d *Dir) Sub(name string) *Dir { return &Dir{fs: d.fs, rand: d.rand, root: 
 
 // Remove removes the directory with all its content.
 func (d *Dir) Remove() error { return d.fs.RemoveAll(d.root) }
-
-// CloneTo copies the node's files and its identity into another directory, which it creates.
-func (d *Dir) CloneTo(to *Dir) error {
-	if err := d.fs.MkdirAll(to.root, 0o700); err != nil {
-		return err
-	}
-	if err := d.copyTo(to); err != nil {
-		return err
-	}
-	to.id = d.id
-	return to.saveIdentity()
-}
 
 // CheckEmpty returns an error unless the directory is empty, ignoring set-aside content and files left by a waiting
 // node.

@@ -52,11 +52,6 @@ func (s *Survivor) openAndDescribe() (d Description, err error) {
 	if err := s.open(); err != nil {
 		return d, err
 	}
-	return s.Describe()
-}
-
-// Describe returns what the directory holds.
-func (s *Survivor) Describe() (d Description, err error) {
 	d.Membership, err = s.lastMembership()
 	if err != nil {
 		return d, err
@@ -118,13 +113,13 @@ func LastLogged(log *raftlog.Log, after, last uint64) history.Write {
 	return log.LastWrite(after, last, writeIn)
 }
 
-// CopyDirectory is like Restore, but takes the state from a locked data directory, and applies all of its log.
+// CopyDirectory is Survivor.Restore for a data directory that the caller has locked.
 func CopyDirectory(opts Options, from *datadir.Dir) (err error) {
 	defer engine.Catch(&err)
 	s := &Survivor{opts: opts, dir: from}
 	err = s.open()
 	if err == nil {
-		_, err = create(opts, func(d *datadir.Dir) (origin, error) { return origin{}, s.replayInto(d) })
+		_, err = s.Restore(opts)
 	}
 	if s.log != nil {
 		err = errors.Join(err, s.log.Close())

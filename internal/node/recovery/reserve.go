@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/replica"
@@ -60,8 +61,8 @@ func (s *Survivor) reserve(r Reservation) error {
 			return err
 		}
 		if ran {
-			return errors.New("the node has run with other initial members, which have lost their data: " +
-				`use "redoubt recover"`)
+			return errors.New("the node has run with other initial members, which have lost their data. " +
+				history.PlanAdvice)
 		}
 	}
 	if err := s.open(); err != nil {

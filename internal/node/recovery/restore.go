@@ -7,7 +7,7 @@
 //	find.go       searches the archived log for a command or key
 //	describe.go   describes a directory as a history.Copy
 //	lastwrite.go  finds the last write before a given time
-//	survivor.go   turns a surviving node into a new cluster, and undoes that
+//	survivor.go   opens a stopped node's directory, and restores from it
 //	reserve.go    adds the other initial members to a restored cluster
 //	skip.go       skips a log entry that no node can execute
 package recovery

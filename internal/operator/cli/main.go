@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -98,6 +99,8 @@ func run(parser *kong.Kong, args []string) error {
 		return err
 	case len(args) > 0 && isConfFile(args[0]): // redis-server takes its file as the first argument
 		return fmt.Errorf("a node takes its settings by --config %s\n%s", args[0], settings.AdviceForRedis(args[0]))
+	case failedCommand(err) == "redoubt recover" && !slices.Contains(args, "--plan"):
+		return fmt.Errorf("%w: %w", err, errNeedsPlan)
 	}
 	return fmt.Errorf("%w (see %s --help)", err, failedCommand(err)) // kong would print a page of usage before it
 }

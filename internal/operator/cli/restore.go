@@ -13,9 +13,9 @@ import (
 	"redoubt/internal/settings"
 )
 
-// restoreCmd makes the data directory of a new cluster's node from a backup or an archive.
+// restoreCmd makes the data directory of a new cluster's node from a backup, an archive or another directory.
 type restoreCmd struct {
-	From          string  `placeholder:"SOURCE" help:"Backup or archive: a file, a directory, s3://bucket/key, or - for standard input." required:""`
+	From          string  `placeholder:"SOURCE" help:"Backup, archive or stopped node's data directory: a file, a directory, s3://bucket/key, or - for standard input." required:""`
 	At            *string `placeholder:"TIME" help:"Point in time to restore from an archive: 2026-12-24T18:00:00Z, \"2026-12-24 18:00\", 18:00:05 or \"10m ago\". Default: the latest state."`
 	Before        *uint64 `placeholder:"INDEX" help:"Restore an archive to just before this log index, as printed by \"archive find\"."`
 	lineFlag      `embed:""`
@@ -49,19 +49,17 @@ func (r *restoreCmd) Run(ctx context.Context, node *settings.Node) error {
 	})
 }
 
-// recoverCmd plans a recovery. Without --plan, it makes a new cluster of one node from the directory of a stopped node.
+// recoverCmd plans a recovery.
 type recoverCmd struct {
 	Plan       bool    `env:"-" help:"Show every copy of the data, what each choice gives up, and its token for --recovery. Changes nothing."`
-	At         *string `env:"-" placeholder:"TIME" help:"With --plan: rewind to this time in the archive, such as 2026-12-24T18:00:00Z or \"10m ago\"." xor:"source"`
-	From       *string `env:"-" placeholder:"BACKUP" help:"With --plan: restore this backup, a file or s3://bucket/key, on the node at --addr." xor:"source"`
+	At         *string `env:"-" placeholder:"TIME" help:"Rewind to this time in the archive, such as 2026-12-24T18:00:00Z or \"10m ago\"." xor:"source"`
+	From       *string `env:"-" placeholder:"BACKUP" help:"Restore this backup, a file or s3://bucket/key, on the node at --addr." xor:"source"`
 	Addr       string  `help:"Client address of a node. Default: the locally configured node, or 127.0.0.1:6379."`
 	loginFlags `embed:""`
-
-	LoseWhatWasNotCopied string   `hidden:""`
-	OtherLogEnd          []string `hidden:""`
-	Undo                 bool     `hidden:""`
-	TrustState           bool     `hidden:""`
 }
+
+var errNeedsPlan = errors.New(`nothing was changed: run "redoubt recover --plan", and restart the nodes with a ` +
+	`token that it prints. To read a data directory, copy it with "redoubt restore --from DIR"`)
 
 func (*recoverCmd) uses() []string {
 	return connectSettings(storeSettings("id", "data-dir", "cluster", "raft-listen", "raft-advertise", "archive",
@@ -73,18 +71,13 @@ const inquiryTimeout = 10 * time.Second
 
 // Run is called by kong.
 func (r *recoverCmd) Run(ctx context.Context, node *settings.Node) error {
+	if !r.Plan {
+		return errNeedsPlan
+	}
 	node.Config.Recovery = "" // a mistyped token must not prevent a new plan
 	cfg, err := node.NodeConfig()
 	if err != nil {
 		return err
-	}
-	switch changes := r.Undo || r.TrustState || r.LoseWhatWasNotCopied != "" || len(r.OtherLogEnd) > 0; {
-	case r.Plan && changes:
-		return errors.New("--plan changes nothing, so it takes no flag that confirms or undoes a recovery")
-	case !r.Plan && (r.At != nil || r.From != nil):
-		return errors.New("--at and --from need --plan")
-	case r.Undo:
-		return restore.UndoRecovery(node.Env.Stdout(), cfg)
 	}
 	site := restore.Site{Env: node.Env, Config: cfg, IsRemote: r.Addr != ""}
 	site.RaftAddr, site.StatesRaftAddr = node.RaftAddr(cfg)
@@ -92,15 +85,7 @@ func (r *recoverCmd) Run(ctx context.Context, node *settings.Node) error {
 	if err != nil {
 		return advice.ToolError(err)
 	}
-	if r.Plan {
-		return advice.ToolError(r.plan(ctx, node, site))
-	}
-	return restore.Recover(ctx, site, restore.Recovery{
-		ID:           node.Config.ID,
-		Confirmed:    r.LoseWhatWasNotCopied,
-		OtherLogEnds: r.OtherLogEnd,
-		TrustState:   r.TrustState,
-	})
+	return advice.ToolError(r.plan(ctx, node, site))
 }
 
 func (r *recoverCmd) plan(ctx context.Context, node *settings.Node, site restore.Site) (err error) {

@@ -1,6 +1,6 @@
 // Package restore implements the subcommands that compare and modify data directories. Plan lists the ways to recover
-// a cluster, Run populates a directory from a backup or an archive, Recover turns one into a new cluster, and Skip
-// disables a log entry that no node can execute.
+// a cluster, Run populates a directory from a backup, an archive or another directory, and Skip disables a log entry
+// that no node can execute.
 package restore
 
 import (
@@ -39,7 +39,7 @@ var errRestoreJoin = errors.New("restore does not take --join, which may also co
 	"--config: the restored node would be a cluster of its own. Restore one node without --join (--join= overrides " +
 	"the setting), and start the others with --join on empty directories")
 
-// Run makes the data directory of a new cluster's node from a backup or an archive.
+// Run makes the data directory of a new cluster's node from a backup, an archive or a stopped node's directory.
 func Run(ctx context.Context, cfg redoubt.Config, o Options) error {
 	if len(cfg.Join) > 0 && !cfg.Founder() {
 		return errRestoreJoin
@@ -57,6 +57,9 @@ func Run(ctx context.Context, cfg redoubt.Config, o Options) error {
 		return o.shardOfCluster(ctx, cfg, target)
 	} else if len(o.AlsoFrom) > 0 {
 		return errors.New("--also-from needs --shard")
+	}
+	if datadir.Check(o.Env.FS, o.From.Name) == nil {
+		return o.fromDirectory(ctx, cfg, target)
 	}
 	if info, err := os.Stat(o.From.Name); err == nil && info.IsDir() && o.From.Name != "-" || isS3Prefix(o.From.Name) {
 		return o.fromArchive(ctx, cfg, target)
@@ -78,10 +81,14 @@ func Run(ctx context.Context, cfg redoubt.Config, o Options) error {
 	}
 	defer from.Close()
 	if target != (redoubt.RestoreTarget{}) {
-		return fmt.Errorf("%s is a backup, which holds one point in time: --at, --before and --line need an archive",
-			o.From.Name)
+		return o.needsArchive("a backup")
 	}
 	return o.fromBackup(ctx, cfg, console.Interruptible(ctx, from), size)
+}
+
+func (o *Options) needsArchive(source string) error {
+	return fmt.Errorf("%s is %s, which holds one point in time: --at, --before and --line need an archive",
+		o.From.Name, source)
 }
 
 // isS3Prefix reports whether a location in S3 can't be the name of an object.
@@ -123,11 +130,35 @@ func (o *Options) fromBackup(ctx context.Context, cfg redoubt.Config, from io.Re
 		return fmt.Errorf("restore %s: %w", o.From.Name, err)
 	}
 	_ = bar.Finish()
-	fmt.Fprintf(o.Env.Stdout(),
-		"%s holds log index %d of cluster %016x, as cluster %016x: start the node\n", cfg.DataDir, h.Index,
-		h.ClusterID, cluster)
+	o.printResult(cfg, h.Index, h.ClusterID, cluster)
 	o.warnOfArchive(ctx, cfg)
-	adviseOtherMembers(o.Env.Stdout(), cfg, "from the same backup")
+	adviseStart(o.Env.Stdout(), cfg, "from the same backup")
+	return nil
+}
+
+func (o *Options) fromDirectory(ctx context.Context, cfg redoubt.Config, target redoubt.RestoreTarget) error {
+	if target != (redoubt.RestoreTarget{}) {
+		return o.needsArchive("a data directory")
+	}
+	from := cfg
+	from.DataDir = o.From.Name
+	err := withStoppedNode(from, func(node *redoubt.Survivor) error {
+		if node.Corrupt != "" {
+			fmt.Fprintf(o.Env.Stderr(), "Warning: the state of this node is corrupt, %s.\n", node.Corrupt)
+		}
+		return keepOwner(cfg.DataDir, func() error {
+			cluster, err := node.Restore(cfg)
+			if err == nil {
+				o.printResult(cfg, node.LastIndex, node.ClusterID, cluster)
+			}
+			return err
+		})
+	})
+	if err != nil {
+		return fmt.Errorf("restore %s: %w", o.From.Name, err)
+	}
+	o.warnOfArchive(ctx, cfg)
+	adviseStart(o.Env.Stdout(), cfg, "from the same directory")
 	return nil
 }
 
@@ -150,9 +181,7 @@ func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target re
 	if err != nil {
 		return backup.ArchiveError(ctx, "restore "+o.From.Name, err)
 	}
-	fmt.Fprintf(o.Env.Stdout(), "%s holds log index %d of cluster %016x, as cluster %016x: start the node\n",
-		cfg.DataDir, restored.Moment.Index,
-		restored.Line, restored.ClusterID)
+	o.printResult(cfg, restored.Moment.Index, restored.Line, restored.ClusterID)
 	if at := restored.Moment.Time; !at.IsZero() && restored.Newest {
 		fmt.Fprintf(o.Env.Stdout(),
 			"Its last write was at %s. The archive has no later one.\n", archive.FormatTime(at))
@@ -160,8 +189,13 @@ func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target re
 		fmt.Fprintf(o.Env.Stdout(), "Its last write was at %s.\n", archive.FormatTime(at))
 	}
 	o.warnOfArchive(ctx, cfg)
-	adviseOtherMembers(o.Env.Stdout(), cfg, fmt.Sprint("with --before ", restored.Moment.Index+1))
+	adviseStart(o.Env.Stdout(), cfg, fmt.Sprint("with --before ", restored.Moment.Index+1))
 	return nil
+}
+
+func (o *Options) printResult(cfg redoubt.Config, index, oldCluster, newCluster uint64) {
+	fmt.Fprintf(o.Env.Stdout(), "%s holds log index %d of cluster %016x, as cluster %016x: start the node\n",
+		cfg.DataDir, index, oldCluster, newCluster)
 }
 
 // warnOfArchive names the writes in the configured archive that the restored directory lacks.
@@ -187,23 +221,19 @@ func (o *Options) warnOfArchive(ctx context.Context, cfg redoubt.Config) {
 	}
 }
 
-// adviceToStart tells the operator what to do after restoring or recovering one directory.
+// adviceToStart tells the operator what to do after restoring one directory.
 const adviceToStart = `Start this node with its usual arguments, and then the others with theirs, on empty directories.
 With --cluster, the nodes serve once a majority of that list has the data. Without it, this node serves alone, and others need --join.
 To go on archiving in the same place, this node needs --self-heal, or --archive-new-line once.
 `
 
-func adviseStart(out io.Writer, cfg redoubt.Config) {
+// adviseStart prints instructions for starting this node and the other members.
+func adviseStart(out io.Writer, cfg redoubt.Config, how string) {
 	if cfg.SelfHeal {
 		fmt.Fprintln(out, "If the node is running, it now starts by itself, "+
 			"and the nodes that wait without data join it. Otherwise:")
 	}
 	fmt.Fprint(out, adviceToStart)
-}
-
-// adviseOtherMembers prints instructions for starting this node and the other members.
-func adviseOtherMembers(out io.Writer, cfg redoubt.Config, how string) {
-	adviseStart(out, cfg)
 	if len(cfg.Cluster) > 1 {
 		fmt.Fprintf(out,
 			"Since restore was given --cluster, all other nodes of that list have to start empty, or else be "+

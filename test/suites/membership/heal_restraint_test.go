@@ -68,13 +68,11 @@ func TestDamagedDirectoryStaysWithoutAMajority(t *testing.T) {
 	})
 }
 
-// TestReplacedDirectoryNeverHeals lets a directory return while its successor is silent. It is still good for a
-// recovery.
+// TestReplacedDirectoryNeverHeals lets a directory return while its successor is silent. It can still be read.
 func TestReplacedDirectoryNeverHeals(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		c := newClusterToDamage(t)
 		p, flip := c.Others(c.Leader(t))[0], injury{files: "STATE", how: "flip"}
-		clusterID := p.RaftField("cluster")
 		flip.inflict(t, p.Dir)
 		awaitSetAside(p)
 		awaitSound(p)
@@ -91,14 +89,9 @@ func TestReplacedDirectoryNeverHeals(t *testing.T) {
 				t.Fatalf("the %s directory was set aside, or the exit code is %d", condition, code)
 			}
 		}
-		for _, other := range c.Others(p) {
-			other.Kill()
-		}
-		harness.MustRun(t, "recover", "--data-dir", old, "--lose-what-was-not-copied", clusterID)
-		survivor := harness.NewNode(t, p.ID, "--raft-listen", ports.Cluster.Free(t), "--data-dir", old)
-		survivor.Start()
+		survivor := harness.StartRestored(t, "--from", old)
 		if got := survivor.MustDo("GET", "key"); got != "truth" {
-			t.Errorf("GET after the recovery: %v", got)
+			t.Errorf("GET after the restore: %v", got)
 		}
 	})
 }

@@ -89,7 +89,6 @@ func TestTwoSites(t *testing.T) {
 
 		// The main site is lost. Local reads go on, and the learner becomes a cluster of its own with its old flags.
 		far.MustDo("CONFIG", "SET", "max-staleness", "0s")
-		id := far.RaftField("cluster")
 		for _, p := range main {
 			p.Kill()
 		}
@@ -99,8 +98,7 @@ func TestTwoSites(t *testing.T) {
 			t.Errorf("a local read without the main site: %v, %v", got, err)
 		}
 		far.Kill()
-		harness.MustRun(t, "recover", "--data-dir", far.Dir, "--lose-what-was-not-copied", id)
-		far.Start()
+		harness.Recover(harness.Token(t, far.Process, "Recommended"), far.Process)
 		far.AwaitValue("k", "from afar")
 		far.MustDo("SET", "k", "recovered")
 		nodetest.Eventually(t, "a warning", func() bool {

@@ -20,7 +20,6 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
-	"redoubt/test/ports"
 	"redoubt/test/tier"
 )
 
@@ -282,6 +281,18 @@ func TestBackupInterrupted(t *testing.T) {
 	})
 }
 
+// recoverFrom empties the other nodes, and waits until the cluster serves the data of the survivor.
+func recoverFrom(t *testing.T, c harness.Nodes, survivor *harness.Node) {
+	t.Helper()
+	all := []*nodetest.Process{survivor.Process}
+	for _, p := range c.Others(survivor) {
+		p.DropVolume()
+		all = append(all, p.Process)
+	}
+	harness.Recover(harness.Token(t, survivor.Process, "Recommended"), all...)
+	harness.AwaitKeyCount(t, survivor.Process, 0, "absent")
+}
+
 // TestRecover turns one node of three into a new cluster after the other two are lost.
 func TestRecover(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
@@ -291,7 +302,7 @@ func TestRecover(t *testing.T) {
 		counters, stop := startCounters(t, c)
 		nodetest.Eventually(t, "writes are taken", func() bool { return counters[0].acked.Load() > 50 })
 		survivor := c.Others(leader)[0]
-		out, err := harness.Run("recover", "--data-dir", survivor.Dir, "--lose-what-was-not-copied", id)
+		out, err := harness.Run("restore", "--from", survivor.Dir, "--data-dir", t.TempDir())
 		if err == nil || !strings.Contains(out, "in use") {
 			t.Errorf("a running node: %v, %s", err, out)
 		}
@@ -301,10 +312,7 @@ func TestRecover(t *testing.T) {
 			return survivor.RaftField("applied") == leader.RaftField("applied")
 		})
 		survivor.Kill()
-		if out, err := harness.Run("recover", "--data-dir", survivor.Dir); err == nil ||
-			!strings.Contains(out, "STILL SERVES") {
-			t.Errorf("recover while the others serve: %v, %s", err, out)
-		}
+		harness.Token(t, survivor.Process, "^A  Keep the serving cluster.*Recommended")
 		for _, p := range c {
 			p.Kill()
 		}
@@ -314,21 +322,10 @@ func TestRecover(t *testing.T) {
 			t.Errorf("status of a cluster without a leader: %v\n%s", err, out)
 		}
 		survivor.Kill()
-		for _, typed := range []string{"", "0000000000000001"} {
-			if out, err := harness.Run("recover", "--data-dir", survivor.Dir, "--lose-what-was-not-copied",
-				typed); err == nil ||
-				!strings.Contains(out, "nothing was changed") {
-				t.Errorf("recover with the id %q: %v, %s", typed, err, out)
-			}
-		}
-		out = harness.MustRun(t, "recover", "--data-dir", survivor.Dir, "--lose-what-was-not-copied", id)
-		survivor.Args = []string{
-			"--listen", survivor.Addr, "--data-dir", survivor.Dir, "--raft-listen", ports.Cluster.Free(t),
-		}
-		survivor.Start()
+		recoverFrom(t, c, survivor)
 		checkBetween(t, survivor, counters, marks, marks)
-		if now := survivor.RaftField("cluster"); now == id || !strings.Contains(out, now) {
-			t.Errorf("the cluster was %s and is %s: %s", id, now, out)
+		if survivor.RaftField("cluster") == id {
+			t.Errorf("the cluster is still %s", id)
 		}
 		survivor.MustDo("SET", "after", "1")
 		if out := harness.MustRun(t, "status", "--addr", survivor.Addr); !strings.Contains(out, "led by node") {
@@ -337,13 +334,11 @@ func TestRecover(t *testing.T) {
 	})
 }
 
-// TestRecoverUnacknowledged checks that recover keeps log entries of the survivor that were never
-// acknowledged.
+// TestRecoverUnacknowledged checks that a recovery keeps the survivor's entries that were never acknowledged.
 func TestRecoverUnacknowledged(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		c := harness.StartCluster(t, harness.SteadyLeader...) // the leader has to outlast its followers
 		leader := c.Leader(t)
-		id := leader.RaftField("cluster")
 		c.AwaitKnown(t)
 		leader.MustDo("SET", "acknowledged", "1")
 		for _, p := range c.Others(leader) {
@@ -362,25 +357,8 @@ func TestRecoverUnacknowledged(t *testing.T) {
 			entries, _ := leader.Do("RAFT", "LOG", last, leader.RaftField("last"))
 			return strings.Contains(fmt.Sprint(entries), "unacknowledged")
 		})
-		term := leader.RaftField("term")
 		leader.Kill()
-		recovery := []string{
-			"recover", "--data-dir", leader.Dir, "--lose-what-was-not-copied", id, "--id", "9", "--other-log-end",
-		}
-		if out, err := harness.Run(append(recovery, "99/1")...); err == nil ||
-			!strings.Contains(out, "recover the survivor whose log ends at 99/1") {
-			t.Errorf("recover although another log has a later entry: %v, %s", err, out)
-		}
-		out := harness.MustRun(t, append(recovery, "1/999999")...)
-		_, end, _ := strings.Cut(out, "Its log ends at index ")
-		index, end, _ := strings.Cut(end, ",") // later entries may have been under way
-		if !strings.Contains(out, "now node 9") || !strings.HasPrefix(end, " in term "+term+".") || index == last {
-			t.Error(out)
-		}
-		leader.Args = []string{
-			"--listen", leader.Addr, "--data-dir", leader.Dir, "--raft-listen", ports.Cluster.Free(t),
-		}
-		leader.Start()
+		recoverFrom(t, c, leader)
 		if got := leader.MustDo("GET", "unacknowledged"); got != "1" {
 			t.Errorf("GET unacknowledged: %v", got)
 		}

@@ -103,12 +103,10 @@ func TestSkipEntry(t *testing.T) {
 	})
 }
 
-// TestTrustState: all nodes of a cluster are corrupt. One of them becomes a new cluster with its data, and the others
-// join it.
-func TestTrustState(t *testing.T) {
+// TestReadCorruptDirectory follows "Read a directory" in the manual while all nodes of a cluster are corrupt.
+func TestReadCorruptDirectory(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		c := harness.StartCluster(t)
-		id := c[0].RaftField("cluster")
 		c[0].MustDo("SET", "key", "value")
 		stopTogether(t, c)
 		for _, p := range c {
@@ -121,30 +119,17 @@ func TestTrustState(t *testing.T) {
 				t.Errorf("node %d does not say that its directory may be the only one", p.ID)
 			}
 		}
-		for _, p := range c {
-			p.Kill()
-		}
-		chosen, give := c[1], []string{"--lose-what-was-not-copied", id}
-		if out, err := harness.Run(append([]string{"recover", "--data-dir", chosen.Dir}, give...)...); err == nil ||
-			!strings.Contains(out, "recover --plan") {
-			t.Errorf("recover without --trust-state: %v, %s", err, out)
-		}
-		harness.MustRun(t, append([]string{"recover", "--data-dir", chosen.Dir, "--trust-state"}, give...)...)
-		chosen.Args = []string{
-			"--listen", chosen.Addr, "--data-dir", chosen.Dir, "--raft-listen", ports.Cluster.Free(t),
-		}
-		chosen.Start()
-		for _, p := range c.Others(chosen) {
-			p.DropVolume()
-			p.Args = []string{
-				"--listen", p.Addr, "--data-dir", p.Dir, "--raft-listen", ports.Cluster.Free(t), "--join", chosen.Addr,
-			}
-			p.Start()
-			if got := p.MustDo("GET", "key"); got != "value" {
-				t.Errorf("node %d has %v", p.ID, got)
-			}
-		}
-		chosen.MustDo("SET", "key", "again")
+		chosen := c[1]
+		chosen.Kill()
+		copied := harness.NewMember(t, 1)
+		restore := []string{"restore", "--from", chosen.Dir, "--data-dir", copied.Dir}
+		out, _ := harness.Run(append(restore, "--before", "3")...)
+		harness.MustContain(t, out, "need an archive")
+		harness.MustContain(t, harness.MustRun(t, restore...), "the states of the nodes differ")
+		copied.Start()
+		harness.MustContain(t, harness.MustRun(t, "export", "--addr", copied.Addr), "value")
+		chosen.Launch()
+		nodetest.Eventually(t, "the original is as it was", func() bool { return refusesAll(chosen) })
 	})
 }
 
@@ -153,7 +138,6 @@ func TestDamagedRowsAreNotTrusted(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		p := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t))
 		p.Start()
-		id := p.RaftField("cluster")
 		p.MustDo("SET", "key", "truth")
 		p.Signal(syscall.SIGTERM)
 		p.AwaitExit(nodetest.Patience)
@@ -161,12 +145,13 @@ func TestDamagedRowsAreNotTrusted(t *testing.T) {
 		p.Start()
 		nodetest.Eventually(t, "the changed row is found", func() bool { return refusesAll(p) })
 		p.Kill()
-		if out, err := harness.Run("recover", "--data-dir", p.Dir, "--trust-state", "--lose-what-was-not-copied",
-			id); err == nil ||
+		if out, err := harness.Run("restore", "--from", p.Dir, "--data-dir", t.TempDir()); err == nil ||
 			!strings.Contains(out, "can't be used") {
-			t.Errorf("recover: %v, %s", err, out)
+			t.Errorf("restore: %v, %s", err, out)
 		}
-		p.Start()
+		harness.Recover(harness.Token(t, p.Process, "although its state is corrupt"), p.Process)
+		awaitInLog(t, p.Process, "can't be used")
+		harness.Recover("", p.Process)
 		nodetest.Eventually(t, "the node is as it was before the failed recovery", func() bool { return refusesAll(p) })
 	})
 }
@@ -203,11 +188,11 @@ func TestChooseState(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Recover(1); err == nil {
-			t.Error("a corrupt state is used without being trusted")
+		if s.Corrupt == "" {
+			t.Error("the state is not reported as corrupt")
 		}
-		s.Trust()
-		if _, err := s.Recover(1); err != nil {
+		cfg.DataDir = t.TempDir()
+		if _, err := s.Restore(cfg); err != nil {
 			t.Fatal(err)
 		}
 		if err := s.Close(); err != nil {

@@ -23,10 +23,9 @@ func TestTokensGrowAfterLoss(t *testing.T) {
 		for range 10 {
 			takeToken(t, p)
 		}
-		last, id := takeToken(t, p), p.RaftField("cluster")
+		last := takeToken(t, p)
 		p.Kill()
-		harness.MustRun(t, "recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", id)
-		p.Start()
+		recoverFrom(t, harness.Nodes{p}, p)
 		if next := takeToken(t, p); last == 0 || next <= last {
 			t.Errorf("the token after recover is %d, after %d", next, last)
 		}

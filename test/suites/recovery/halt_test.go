@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -98,19 +99,16 @@ func (r *rollback) awaitHalt(nodes ...*nodetest.Process) {
 	}
 }
 
-// acceptance returns the command that gives up the loss which the status names.
-func (r *rollback) acceptance() []string {
+// acceptLoss follows the advice of the status: it keeps the old nodes' data, and restarts the nodes that run.
+func (r *rollback) acceptLoss() {
 	r.t.Helper()
-	var found []string
 	nodetest.Eventually(r.t, "the status fails, and names a loss", func() bool {
 		out, err := harness.Run("status", "--addr", r.old[0].Addr)
-		found = regexp.MustCompile(`\(loss (\w+)\).*recover --plan`).FindStringSubmatch(out)
-		return err != nil && found != nil
+		return err != nil && regexp.MustCompile(`\(loss \w+\).*recover --plan`).MatchString(out)
 	})
-	return []string{"RAFT", "ACCEPT-LOSS", found[1]}
+	running := slices.DeleteFunc(slices.Clone(r.all), func(p *nodetest.Process) bool { return !p.Running() })
+	harness.Recover(harness.Token(r.t, r.old[0], keeps(r.old[0])), running...)
 }
-
-func (r *rollback) acceptLoss() { r.old[0].MustDo(r.acceptance()...) }
 
 func (r *rollback) mustNotHaveHalted() {
 	r.t.Helper()
@@ -140,30 +138,20 @@ var lostHistories = map[string]func(*nodetest.Cluster){
 
 func TestWitnessHaltsTheCluster(t *testing.T) {
 	choices := map[string]func(r *rollback){
-		"accept": func(r *rollback) {
-			if _, err := r.witnesses[0].Do(r.acceptance()...); err == nil {
-				r.t.Fatal("a witness has accepted the loss for the cluster")
-			}
-			r.witnesses[0].Kill()
+		"plan without a witness": func(r *rollback) {
+			unseen := r.witnesses[0]
+			unseen.Kill()
 			r.acceptLoss()
-			launch(r.all...)
+			r.awaitKeys(r.old, "early", "new")
+			launch(unseen)
+			if len(r.witnesses) == 1 { // no other node has shown the lost write to the plan
+				awaitInLog(r.t, unseen, "holds writes that the cluster of")
+				harness.Recover(harness.Token(r.t, r.old[0], "Restart only"), unseen)
+			}
 			r.awaitKeys(r.all, "early", "new")
 			for _, p := range r.witnesses {
-				awaitInLog(r.t, p, "was set aside")
+				onlySetAside(r.t, p)
 			}
-		},
-		"recover": func(r *rollback) {
-			witness := r.witnesses[0]
-			command := []string{"recover", "--lose-what-was-not-copied", witness.RaftField("cluster")}
-			r.old[0].Kill()
-			out, _ := harness.Run(append(command, "--data-dir", r.old[0].Dir)...)
-			harness.MustContain(r.t, out, "nothing was changed", "LACKS")
-			r.old[0].Start()
-			r.awaitHalt(r.old[0])
-			witness.Kill()
-			harness.MustRun(r.t, append(command, "--data-dir", witness.Dir)...)
-			witness.Launch()
-			r.awaitKeys(r.all, "early", "lost")
 		},
 	}
 	for side, key := range []string{"new", "lost"} {
@@ -214,9 +202,7 @@ func TestHaltSurvivesRestarts(t *testing.T) {
 		launch(r.all...)
 		awaitInLog(t, r.witnesses[0], "The history has forked")
 		r.awaitHalt(r.old...)
-		if _, err := r.old[0].Do("RAFT", "ACCEPT-LOSS", "1234"); err == nil {
-			t.Fatal("the cluster has accepted a loss that it never named")
-		}
+		harness.WantRefusal(t, "redoubt recover --plan")(r.old[0].Do("RAFT", "ACCEPT-LOSS", "1234"))
 		r.acceptLoss()
 		r.awaitKeys(r.all, "early", "new")
 	})
@@ -255,7 +241,7 @@ func TestHaltFreezesTheLogAndTheArchive(t *testing.T) {
 		}
 		r.acceptLoss()
 		r.awaitKeys(r.all, "early", "new")
-		harness.AwaitFound(t, archive, "--key", "unshipped")
+		harness.SetArchived(t, r.old[0], "archived")
 	})
 }
 
@@ -297,22 +283,18 @@ func TestLearnerIsAWitness(t *testing.T) {
 }
 
 func TestArchiveHaltsTheCluster(t *testing.T) {
-	choices := map[string]func(r *rollback, archive string){
-		"rewind": func(r *rollback, _ string) {
+	choices := map[string]func(r *rollback){
+		"rewind": func(r *rollback) {
 			rewind(r.t, passMoment(), r.all...)
 			r.awaitKeys(r.all, "early", "lost")
 		},
-		"plan": func(r *rollback, _ string) {
+		"plan": func(r *rollback) {
 			harness.Recover(harness.Token(r.t, r.all[0], "Keep timeline.*Recommended"), r.all...)
 			r.awaitKeys(r.all, "early", "lost")
 		},
-		"accept": func(r *rollback, archive string) {
+		"accept": func(r *rollback) {
 			r.acceptLoss()
-			launch(r.all...)
 			r.awaitKeys(r.all, "early")
-			r.mustSpareArchive(archive)
-			harness.Recover(harness.Token(r.t, r.all[0], "Keep the serving cluster.*on a new timeline"), r.all...)
-			r.awaitKeys(r.all, "early", "new")
 			harness.SetArchived(r.t, r.all[0], "archived")
 		},
 	}
@@ -324,7 +306,7 @@ func TestArchiveHaltsTheCluster(t *testing.T) {
 					r := rollBack(t, size, size, nil, "--self-heal", "--archive", archive)
 					launch(r.all...)
 					r.awaitHalt(r.all...)
-					choose(r, archive)
+					choose(r)
 				})
 			})
 		}
@@ -572,12 +554,8 @@ func TestRollbackBeforeVersion5(t *testing.T) {
 		r.mustNotHaveHalted()
 		harness.MustContain(t, fmt.Sprint(witness.MustDo("INFO", "alarms")), "history-conflict")
 
-		cluster := witness.RaftField("cluster")
 		witness.Kill()
-		alone := harness.NewNode(t, witness.ID, "--raft-listen", ports.Cluster.Free(t))
-		alone.RestoreVolume(witness.Dir)
-		harness.MustRun(t, "recover", "--data-dir", alone.Dir, "--lose-what-was-not-copied="+cluster)
-		alone.Start()
+		alone := harness.StartRestored(t, "--from", witness.Dir)
 		r.awaitKeys([]*nodetest.Process{alone.Process}, "early", "lost")
 	})
 }

@@ -465,27 +465,6 @@ func testMajorityThatStartedOverHalts(t *testing.T, origin, longer string) {
 	r.awaitKeys(r.all, append(inherited, longer)...)
 }
 
-func TestSurvivorAfterAcceptedLoss(t *testing.T) {
-	scenario.Run(t, func(t *testing.T) {
-		r := startWith(t, 3)
-		empty, survivor := r.all[:2], r.all[2]
-		survivor.Kill()
-		launchEmpty(empty...)
-		harness.AwaitKeyCount(t, empty[0], 0, "early")
-		r.write("new")
-		survivor.Args = append(survivor.Args, "--self-heal")
-		launch(survivor)
-		r.awaitHalt(empty...)
-		r.old = empty
-		empty[0].MustDo(r.acceptance()...)
-		r.awaitKeys(empty, "new")
-		r.write("later")
-		mustKeepDirectories(t, survivor)
-		harness.Recover(harness.Token(t, empty[0], "Restart only"), survivor)
-		r.awaitKeys(r.all, "new", "later")
-	})
-}
-
 func TestLateRestoredMemberHaltsNobody(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		r := &rollback{t: t, all: nodetest.NewCluster(t, "", ports.Cluster, 3).Nodes}
@@ -526,71 +505,62 @@ func TestOldSiteYieldsToStandby(t *testing.T) {
 		standby.Kill()
 		return r, standby
 	}
-	bareRecover := func(t *testing.T, p *nodetest.Process, cluster string) {
-		harness.MustRun(t, "recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", cluster)
-		p.Launch()
-	}
-	for _, how := range []string{"token", "bare"} {
-		t.Run(how, func(t *testing.T) {
-			scenario.Run(t, func(t *testing.T) {
-				r, standby := start(t)
-				r.write("only at the main site")
-				cluster := r.all[0].RaftField("cluster")
-				for _, p := range r.all {
-					p.Kill()
-				}
-				if how == "bare" {
-					bareRecover(t, standby, cluster)
-				} else {
-					harness.Recover(harness.Token(t, standby, "Recommended"), standby)
-				}
-				r.awaitKeys([]*nodetest.Process{standby}, "early", "replicated")
-				launch(r.all...)
-				for _, p := range r.all {
-					awaitInLog(t, p, "holds writes that the cluster of")
-				}
-				harness.Recover(harness.Token(t, standby, "Restart only"), r.all...)
-				r.awaitKeys(r.all, "early", "replicated")
-			})
+	t.Run("disaster", func(t *testing.T) {
+		scenario.Run(t, func(t *testing.T) {
+			r, standby := start(t)
+			r.write("only at the main site")
+			for _, p := range r.all {
+				p.Kill()
+			}
+			harness.Recover(harness.Token(t, standby, "Recommended"), standby)
+			r.awaitKeys([]*nodetest.Process{standby}, "early", "replicated")
+			launch(r.all...)
+			for _, p := range r.all {
+				awaitInLog(t, p, "holds writes that the cluster of")
+			}
+			harness.Recover(harness.Token(t, standby, "Restart only"), r.all...)
+			r.awaitKeys(r.all, "early", "replicated")
 		})
-	}
+	})
 	t.Run("rehearsal", func(t *testing.T) {
 		scenario.Run(t, func(t *testing.T) {
 			r, standby := start(t)
 			standby.Args = standby.Args[:slices.Index(standby.Args, "--join")] // or it would refuse to start
-			bareRecover(t, standby, r.all[0].RaftField("cluster"))
-			standby.AwaitAnswer()
+			volume := standby.SnapshotVolume()
+			standby.DropVolume()
+			harness.MustRun(t, "restore", "--from", volume, "--data-dir", standby.Dir)
+			standby.Start()
 			r.write("later")
 			r.awaitKeys(r.all, "early", "replicated", "later")
 		})
 	})
 }
 
-func TestBareRecoverAsksOtherSurvivors(t *testing.T) {
+func TestPlanAtStaleNodeRecommendsLongerLog(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		r := startWith(t, 3)
 		stale := r.all[2]
-		cluster := stale.RaftField("cluster")
 		stale.Kill()
 		r.awaitKeys(r.all[:2], "early")
 		r.write("later")
 		r.all[1].Kill()
-		nodetest.Eventually(t, "there is no leader", func() bool { return r.all[0].RaftField("leader") == "0" })
-		out, _ := harness.Run("recover", "--data-dir", stale.Dir, "--lose-what-was-not-copied", cluster)
-		harness.MustContain(t, out, "nothing was changed", "holds all writes of this node, and more")
+		harness.Token(t, stale, keeps(r.all[0])+".*Recommended.*Stop all")
+		harness.Token(t, stale, keeps(stale)+".*Gives up the writes after")
 	})
 }
 
-func TestHaltedRecoverNamesLongerCopies(t *testing.T) {
+// A script that relies on the command to change the directory must not go on.
+func TestRecoverNeedsPlan(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
-		r := rollBack(t, 3, 2, nil)
-		r.fork()
-		r.awaitHalt(r.all...)
-		witness := r.witnesses[0]
-		args := []string{"recover", "--data-dir", witness.Dir, "--lose-what-was-not-copied", witness.RaftField("cluster")}
-		witness.Kill()
-		out, _ := harness.Run(append(args, "--other-log-end", "99/9999")...)
-		harness.MustContain(t, out, "It gives up the writes after", "nothing was changed", "99/9999")
+		p := startWith(t, 1).all[0]
+		confirmation := "--lose-what-was-not-copied=" + p.RaftField("cluster")
+		p.Kill()
+		for _, flags := range [][]string{nil, {confirmation}, {"--undo"}, {"--trust-state"}, {"--at", "1s ago"}} {
+			out, err := harness.Run(append([]string{"recover", "--data-dir", p.Dir}, flags...)...)
+			if err == nil || !strings.Contains(out, `run "redoubt recover --plan"`) {
+				t.Errorf("recover %v: %v, %s", flags, err, out)
+			}
+		}
 	})
 }
 

@@ -38,9 +38,8 @@ var lineageEnds = map[string]func(t *testing.T, p *harness.Node, write func()){
 	},
 	"recover": func(t *testing.T, p *harness.Node, write func()) {
 		write()
-		id := p.RaftField("cluster")
 		p.Kill()
-		harness.MustRun(t, "recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", id)
+		recoverFrom(t, harness.Nodes{p}, p)
 	},
 	"accepted damage": func(t *testing.T, p *harness.Node, write func()) {
 		p.MustDo("SET", "first", "to be damaged") // damageLog hits the first entry with these words
@@ -65,7 +64,9 @@ var lineageEnds = map[string]func(t *testing.T, p *harness.Node, write func()){
 		p.AwaitArchive()
 		p.RestoreVolume(volume)
 		p.Launch()
-		(&rollback{t: t, old: []*nodetest.Process{p.Process}}).acceptLoss()
+		awaitInLog(t, p.Process, "HALTED")
+		harness.Recover(harness.Token(t, p.Process, `Gives up .*\(in timeline`), p.Process)
+		p.AwaitAnswer()
 	},
 }
 

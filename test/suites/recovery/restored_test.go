@@ -227,12 +227,11 @@ func TestFoundersJoinRecoveredGuest(t *testing.T) {
 		c[0].AwaitAnswer()
 		c[0].MustDo("SET", "key", "saved")
 		expectRestored(t, all, "saved")
-		parent := guest.RaftField("cluster")
 		for _, p := range all {
 			p.Kill()
 		}
-		harness.MustRun(t, "recover", "--data-dir", guest.Dir, "--lose-what-was-not-copied", parent)
-		guest.Start()
+		harness.Recover(harness.Token(t, guest.Process, "Recommended"), guest.Process)
+		guest.AwaitAnswer()
 		expectHeld(guest, awaitsFounders)
 		for _, p := range c[:2] {
 			p.DropVolume()
@@ -240,9 +239,6 @@ func TestFoundersJoinRecoveredGuest(t *testing.T) {
 		}
 		expectRestored(t, all.Others(c[2]), "saved")
 		guest.MustDo("SET", "key", "later")
-		if _, err := os.Stat(filepath.Join(guest.Dir, "before-recovery", "NODE")); err != nil {
-			t.Error(err)
-		}
 	})
 }
 
@@ -252,11 +248,11 @@ func TestDirectoryWithoutEntriesIsRestoredButNotRecovered(t *testing.T) {
 		p := c[0]
 		p.Start()
 		nodetest.Eventually(t, "the founder has opened its data", func() bool { return p.RaftField("last") == "1" })
-		id := p.RaftField("cluster")
 		p.Kill()
-		out, err := harness.Run("recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", id)
+		harness.MustContain(t, harness.Plan(p.Process), "there is nothing to choose from")
+		out, err := harness.Run("restore", "--from", p.Dir, "--data-dir", t.TempDir())
 		if err == nil || !strings.Contains(out, "has never held an acknowledged entry") {
-			t.Fatalf("recover: %v, %s", err, out)
+			t.Fatalf("restore: %v, %s", err, out)
 		}
 		harness.MustRun(t, "restore", "--from", backupOfKey(t), "--data-dir", p.Dir)
 		p.Start()
@@ -267,10 +263,10 @@ func TestDirectoryWithoutEntriesIsRestoredButNotRecovered(t *testing.T) {
 	})
 }
 
-func TestRecoverComparesWithArchive(t *testing.T) {
+func TestPlanComparesStoppedNodeWithArchive(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		archive, behind := t.TempDir(), t.TempDir()
-		p := harness.NewNode(t, 1, "--archive", archive)
+		p := harness.NewNode(t, 1, "--archive", archive, "--raft-listen", ports.Cluster.Free(t))
 		p.Start()
 		p.MustDo("SET", "key", "early")
 		file := filepath.Join(t.TempDir(), "backup")
@@ -288,15 +284,11 @@ func TestRecoverComparesWithArchive(t *testing.T) {
 		p.AwaitArchive()
 		p.Kill()
 		for _, tc := range []struct{ dir, archive, want string }{
-			{behind, archive, "It gives up the writes after"},
-			{p.Dir, archive, "are LOST.\n\n"},
+			{behind, archive, "(in timeline"},
+			{p.Dir, archive, "A  Keep " + harness.RaftAddr(p.Process)},
 			{p.Dir, t.TempDir(), "Not seen: the archive"},
 		} {
-			// fails for lack of a confirmation
-			out, _ := harness.Run("recover", "--data-dir", tc.dir, "--archive", tc.archive)
-			if !strings.Contains(out, tc.want) {
-				t.Errorf("recover does not say %q: %s", tc.want, out)
-			}
+			harness.MustContain(t, harness.Plan(p.Process, "--data-dir", tc.dir, "--archive", tc.archive), tc.want)
 		}
 	})
 }

@@ -19,6 +19,14 @@ func expectReplaced(t *testing.T, p *harness.Node) {
 	p.AwaitReply("saved", "GET", "key")
 }
 
+// buildAlone lets a stopped node build a cluster from its directory, while the others are down, and stops it again.
+func buildAlone(t *testing.T, p *nodetest.Process) {
+	t.Helper()
+	harness.Recover(harness.Token(t, p, "Recommended"), p)
+	awaitInLog(t, p, "built a new cluster")
+	p.Kill()
+}
+
 // recoverFirst returns three stopped founders on which "key" is "saved". The directory of the first is recovered.
 func recoverFirst(t *testing.T) harness.Nodes {
 	c, _ := idleFounders(t, "--self-heal")
@@ -28,11 +36,10 @@ func recoverFirst(t *testing.T) harness.Nodes {
 	c[0].AwaitAnswer()
 	c[0].MustDo("SET", "key", "saved")
 	expectRestored(t, c, "saved")
-	parent := c[0].RaftField("cluster")
 	for _, p := range c {
 		p.Kill()
 	}
-	harness.MustRun(t, "recover", "--data-dir", c[0].Dir, "--lose-what-was-not-copied", parent)
+	buildAlone(t, c[0].Process)
 	return c
 }
 
@@ -95,10 +102,9 @@ func TestClusterYieldsToItsGrandchild(t *testing.T) {
 			expectRestored(t, c[:2], "saved")
 		}
 		serve()
-		child := c[0].RaftField("cluster")
 		c[0].Kill()
 		c[1].Kill()
-		harness.MustRun(t, "recover", "--data-dir", c[0].Dir, "--lose-what-was-not-copied", child)
+		buildAlone(t, c[0].Process)
 		serve()
 		c[2].Launch()
 		expectReplaced(t, c[2])
@@ -115,11 +121,13 @@ func TestLoneLearnerYieldsToRecovery(t *testing.T) {
 			_, _ = c[2].Do("RAFT", "DEMOTE", "1")
 			return c[0].RaftField("role") == "learner"
 		})
-		parent := c[2].RaftField("cluster")
 		launchEmpty(c[1].Process)
 		nodetest.Eventually(t, "node 3 has no leader", func() bool { return c[2].RaftField("leader") == "0" })
-		harness.MustRun(t, "recover", "--self-heal", "--data-dir", c[2].Dir, "--lose-what-was-not-copied", parent)
+		harness.Token(t, c[2].Process, "Recommended.*Stop all nodes")
+		c[0].Kill()
+		harness.Recover(harness.Token(t, c[2].Process, "Recommended"), c[1].Process, c[2].Process)
 		expectRestored(t, c[1:], "saved")
+		c[0].Launch()
 		expectReplaced(t, c[0])
 	})
 }

@@ -237,11 +237,9 @@ func TestRecoverDuringMove(t *testing.T) {
 		second.Start()
 		go func() { _, _ = home.Do("SHARD", "MOVE", phase.first, phase.last, phase.to) }()
 		second.AwaitExit(nodetest.Patience)
-		runTool(t, "recover", "--data-dir", second.Dir, "--lose-what-was-not-copied",
-			fmt.Sprintf("%016x", c.Map().Shard(2).Group))
-		if err := os.RemoveAll(filepath.Join(second.Dir, "before-recovery")); err != nil {
-			t.Fatal(err)
-		}
+		volume := second.SnapshotVolume()
+		second.DropVolume()
+		runTool(t, "restore", "--from", volume, "--data-dir", second.Dir)
 		second.Args = []string{
 			"--listen", second.Addr, "--data-dir", second.Dir, "--raft-listen", c.Shard(2).Peers[0], "--cluster-face",
 		}

@@ -19,7 +19,6 @@ const retryAdvice = "Start this node again. If it says the same, move its data d
 const entryTime = `entry \d+(?: \((\S+)\))?`
 
 var (
-	haltMessage = regexp.MustCompile(`The history has forked \(loss (\w+)\).*?, which node \d+ at (\S+) lacks`)
 	emptyAdvice = regexp.MustCompile(`on an empty (data directory|one)|move the directory away`)
 	copyExit    = regexp.MustCompile(`(\S+)\tERROR\t.*the node is stopping.*this is a copy`)
 	planRow     = regexp.MustCompile(`(?ms)^[A-Z]  Keep .*?--recovery (\S+)`)
@@ -41,10 +40,6 @@ func (c *cluster) redoubt(args ...string) (string, error) {
 func (d *disaster) status(n *node) string {
 	out, _ := d.redoubt("status", "--addr", n.Addr) // it fails unless all is well
 	return out
-}
-
-func (d *disaster) nodeAt(raftAddr string) *node {
-	return d.created[slices.IndexFunc(d.created, func(n *node) bool { return n.raftAddr == raftAddr })]
 }
 
 // restartWith restarts nodes with another value of a flag, or without the flag if the value is empty.
@@ -95,20 +90,15 @@ func (d *disaster) restartExited() {
 func (d *disaster) operate() {
 	n := pick(d.dice, without(d.group.nodes, d.away...)...)
 	status := d.status(n)
-	halt := haltMessage.FindStringSubmatch(status)
-	if halt != nil {
+	isHalted := strings.Contains(status, "The history has forked")
+	if isHalted {
 		d.checkHalted()
 	}
 	switch {
 	case strings.Contains(status, "SHARD REPAIR") && d.try(n, "SHARD", "REPAIR") == nil:
-	case time.Since(d.acted) < operatorWait && (halt == nil || time.Since(d.chosen) < operatorWait):
-	case time.Since(d.struck) < operatorWait && halt == nil:
-	case halt != nil && d.oneIn(8):
-		if err := d.try(d.nodeAt(halt[2]), "RAFT", "ACCEPT-LOSS", halt[1]); err == nil || isUncertain(err) {
-			d.excuse(time.Time{}, time.Now())
-			d.acted, d.chosen = time.Now(), time.Now()
-		}
-	case n.learner && slices.Contains([]string{"leader", "follower"}, n.info("raft")["raft_role"]) && halt == nil:
+	case time.Since(d.acted) < operatorWait && (!isHalted || time.Since(d.chosen) < operatorWait):
+	case time.Since(d.struck) < operatorWait && !isHalted:
+	case n.learner && slices.Contains([]string{"leader", "follower"}, n.info("raft")["raft_role"]) && !isHalted:
 		_ = d.try(n, "RAFT", "DEMOTE", n.info("raft")["raft_node_id"]) // it has built the cluster
 	default:
 		if strings.Contains(status, history.BehindArchive) {
@@ -125,8 +115,6 @@ func (d *disaster) checkServesNoLoss(n *node) {
 		d.must(d.ledger.checkExcused(n, missing))
 	}
 }
-
-func isUncertain(err error) bool { return strings.Contains(err.Error(), "UNCERTAIN") }
 
 // followPlan takes any row of the plan, and excuses what that row says it gives up.
 func (d *disaster) followPlan(n *node) {
