@@ -195,8 +195,8 @@ func (c *Client) ID() int64 { return c.session.ID }
 func (c *Client) DB() int { return int(c.session.Options.DB.Load()) }
 
 // OnClose registers a function that is called when the connection has ended, for whatever reason. Functions
-// are called in the order of their registration, and Shutdown waits for them. They are not called if the
-// process dies.
+// are called in the order of their registration, concurrently with those of other connections, and Shutdown waits for
+// them. They are not called if the process dies.
 func (c *Client) OnClose(f func()) { c.session.Life.OnClose = append(c.session.Life.OnClose, f) }
 
 // applicationHandler adapts a handler from Config.Handlers.

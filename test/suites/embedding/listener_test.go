@@ -13,6 +13,7 @@ import (
 
 	"redoubt"
 	"redoubt/server"
+	"redoubt/test/nodetest"
 )
 
 // TestListener lets a program and its clients use the same node: commands, messages, and handlers of the
@@ -77,6 +78,44 @@ func TestListener(t *testing.T) {
 	defer cancel()
 	if err := errors.Join(srv.Shutdown(ctx), <-served); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestSlowOnClose: a function of OnClose delays the end of Shutdown, but no other client.
+func TestSlowOnClose(t *testing.T) {
+	n := open(t, redoubt.Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0", Commands: []redoubt.Command{
+		{Name: "HOLD", Arity: 1, Flags: redoubt.AtNode}}})
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	closing, release := make(chan struct{}), make(chan struct{})
+	srv := server.New(server.Config{
+		Listen: ln.Addr().String(),
+		Handlers: map[string]func(*server.Client, [][]byte) redoubt.Reply{
+			"HOLD": func(c *server.Client, _ [][]byte) redoubt.Reply {
+				c.OnClose(func() {
+					close(closing)
+					<-release
+				})
+				return redoubt.ReplyOf("OK")
+			},
+		},
+	}, n.Table(), n.Engine())
+	go func() { _ = srv.Serve(ln) }()
+	defer srv.Close()
+	defer close(release)
+	if _, err := nodetest.Do(ln.Addr().String(), nodetest.Patience, "HOLD"); err != nil {
+		t.Fatal(err)
+	}
+	<-closing
+	if _, err := nodetest.Do(ln.Addr().String(), nodetest.Patience, "PING"); err != nil {
+		t.Fatalf("a new client is not served: %v", err)
+	}
+	ctx, cancel := context.WithTimeout(background, 200*time.Millisecond)
+	defer cancel()
+	if err := srv.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("Shutdown has not waited: %v", err)
 	}
 }
 
