@@ -49,7 +49,9 @@ func (r *running) wait() error {
 			return advice.Stopped(failure) // nothing more is written: the next start checks what the disk holds
 		}
 	}
-	notify(systemd.SdNotifyStopping, r.logger)
+	if !needsRestart(failure) { // systemd kills a service that announces its stop and then keeps running
+		notify(systemd.SdNotifyStopping, r.logger)
+	}
 	r.resetSignals() // a second signal ends the process at once
 	stopping, stopped := context.WithCancel(context.Background())
 	defer stopped()

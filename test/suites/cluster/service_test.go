@@ -15,26 +15,38 @@ import (
 	"redoubt/test/tier"
 )
 
-// TestNotify checks that a node notifies systemd when it is ready and when it stops.
-func TestNotify(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "notify")
-	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: name, Net: "unixgram"})
+func listenAsSystemd(t *testing.T) *net.UnixConn {
+	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(t.TempDir(), "n"), Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer socket.Close()
+	t.Cleanup(func() { _ = socket.Close() })
+	return socket
+}
+
+func nextNotice(t *testing.T, socket *net.UnixConn) string {
+	t.Helper()
+	if err := socket.SetReadDeadline(time.Now().Add(nodetest.Patience)); err != nil {
+		t.Fatal(err)
+	}
+	buf := make([]byte, 100)
+	n, err := socket.Read(buf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(buf[:n])
+}
+
+// TestNotify checks that a node notifies systemd when it is ready and when it stops.
+func TestNotify(t *testing.T) {
+	socket := listenAsSystemd(t)
 	told := func(want string) {
 		t.Helper()
-		buf := make([]byte, 100)
-		if err := socket.SetReadDeadline(time.Now().Add(nodetest.Patience)); err != nil {
-			t.Fatal(err)
-		}
-		n, err := socket.Read(buf)
-		if err != nil || string(buf[:n]) != want {
-			t.Fatalf("systemd received %q (%v), want %q", buf[:n], err, want)
+		if got := nextNotice(t, socket); got != want {
+			t.Fatalf("systemd received %q, want %q", got, want)
 		}
 	}
-	t.Setenv("NOTIFY_SOCKET", name)
+	t.Setenv("NOTIFY_SOCKET", socket.LocalAddr().String())
 	p := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t), "--stop-wait", "5m")
 	p.Launch()
 	told("READY=1")
@@ -74,6 +86,26 @@ func TestJSON(t *testing.T) {
 			if !json.Valid([]byte(line)) {
 				t.Errorf("node %d prints a line that is not JSON: %s", process.ID, line)
 			}
+		}
+	}
+}
+
+// TestNoStoppingBeforeRestart: systemd kills a service that keeps running after STOPPING=1.
+func TestNoStoppingBeforeRestart(t *testing.T) {
+	tier.E2E(t)
+	t.Parallel()
+	socket := listenAsSystemd(t)
+	c := harness.NewFounders(t, "--self-heal")
+	c[2].Env = append(c[2].Env, "NOTIFY_SOCKET="+socket.LocalAddr().String())
+	c.Found(t)
+	c.AwaitNewestVersion(t)
+	for nextNotice(t, socket) != "READY=1" {
+	}
+	c[0].MustDo("RAFT", "REMOVE", "3")
+	c[0].MustDo("RAFT", "ADD", "*", harness.RaftAddr(c[2].Process))
+	for notice := ""; notice != "READY=1"; {
+		if notice = nextNotice(t, socket); notice == "STOPPING=1" {
+			t.Fatal("the node announces a stop, although it restarts")
 		}
 	}
 }
