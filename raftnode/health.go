@@ -144,6 +144,7 @@ func (h *healthMonitor) raftFacts() *health.Facts {
 			Space:   uint8(space),
 			Heard:   h.state.isActive(m.ID) || mute && link.connected,
 			Refuses: link.portClosed,
+			HangsUp: link.hangsUp,
 			Refusal: link.refusal,
 			Match:   matches[m.ID],
 		})

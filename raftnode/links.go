@@ -65,10 +65,8 @@ func (k *links) peerDown(id uint64, err error) {
 func (k *links) dialFailed(id uint64, addr string, err error) {
 	k.states.update(id, func(s *linkState) {
 		s.portClosed = errors.Is(err, syscall.ECONNREFUSED)
+		s.hangsUp = errors.Is(err, io.EOF)
 		s.refusal = ""
-		if errors.Is(err, io.EOF) {
-			s.refusal = fmt.Sprintf("node %d hangs up during the handshake, as if it were waiting to start", id)
-		}
 	})
 	if k.states.noteFailure(id, addr+": "+err.Error(), k.time.now()) {
 		k.logger.Warn("peer not reached", zap.Uint64("peer", id), zap.String("address", addr), zap.Error(err))
@@ -242,6 +240,7 @@ type linkState struct {
 	connected  bool
 	reports    bool          // the peer sends health reports
 	portClosed bool          // its host refused the last attempt to connect
+	hangsUp    bool          // see health.Member
 	why        string        // why the last dial failed
 	refusal    string        // see health.Member
 	logAt      time.Duration // when to log a failed attempt; 0 before the first one

@@ -25,6 +25,7 @@ type Member struct {
 	Heard   bool          // the observer hears it
 	Silence time.Duration // since the observer last did
 	Refuses bool          // its host answers, but nothing listens at its address
+	HangsUp bool          // it ended the last handshake without a reason, as a node does until it has started
 	Refusal string        // why the last handshake failed although it answered, or ""
 	Report  *Report       // nil without a recent one
 
@@ -128,7 +129,7 @@ func (a *assessor) findAlive() (findings []Finding) {
 		}
 		if !m.Heard && !slices.ContainsFunc(a.Members, hears) {
 			findings = append(findings, explainSilence(m))
-			anyRefuses = anyRefuses || m.Refuses || m.Refusal != ""
+			anyRefuses = anyRefuses || m.Refuses || m.HangsUp || m.Refusal != ""
 			continue
 		}
 		a.alive = append(a.alive, m)
@@ -152,6 +153,9 @@ func explainSilence(m *Member) Finding {
 		return Finding{Fault{Cause: Refused, Node: m.ID}, m.Refusal}
 	}
 	evidence := fmt.Sprintf("nothing has arrived from it for %v", round(m.Silence))
+	if m.HangsUp {
+		evidence = "it hangs up during the handshake, as if it were waiting to start"
+	}
 	return Finding{Fault{Cause: NodeDown, Node: m.ID}, evidence}
 }
 

@@ -150,6 +150,8 @@ func TestAssess(t *testing.T) {
 	check("refused", 3, "[{peer-refused 3 0}] [1 2]", down(3), refuse(3))
 	check("refused and down", 3, "[{node-down 2 0} {peer-refused 3 0}] [1] no quorum", down(2), down(3), refuse(3))
 	check("refused by all", 3, "[{peer-refused 0 0}] [1] no quorum", down(2), down(3), refuse(2, 3))
+	hangUp := at(func(m *Member, _ *Report) { m.HangsUp = true }, 2, 3)
+	check("others wait to start", 3, "[{node-down 2 0} {node-down 3 0}] [1] no quorum", down(2), down(3), hangUp)
 	check("older release", 3, "[{behind 2 0}] [1 3]", oldAndBehind)
 }
 

@@ -140,6 +140,9 @@ func TestStatusShowsAWaitingMember(t *testing.T) {
 		c[1].DropVolume()
 		c[1].Launch()
 		awaitStatus("node 2 waits to start: ")
-		c[0].AwaitReply("name=peer-refused", "INFO", "alarms")
+		c[0].AwaitReply("as if it were waiting to start", "INFO", "alarms")
+		if out, _ := harness.Run("status", "--addr", c[0].Addr); strings.Contains(out, "peer-refused") {
+			t.Error(out)
+		}
 	})
 }
