@@ -61,3 +61,22 @@ func TestArgsThatAreRefused(t *testing.T) {
 		}
 	}
 }
+
+// TestRequirePassBesideDefaultUser: CONFIG REWRITE adds rules that have the hash of the password.
+func TestRequirePassBesideDefaultUser(t *testing.T) {
+	for rules, isReplaced := range map[string]bool{
+		"on sanitize-payload " + hashOfSecret + " ~* &* +@all": false,
+		"on >secret >other":   false,
+		"on >other":           true,
+		"on >secret nopass":   true,
+		"off " + hashOfSecret: true,
+	} {
+		s, err := convertArgs(t, "--requirepass|secret|--user default "+rules)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := s.Findings[0]; (got.Verdict == NoEquivalent) != isReplaced {
+			t.Errorf("%s: %+v", rules, got)
+		}
+	}
+}

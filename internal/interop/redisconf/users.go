@@ -50,7 +50,8 @@ func (c *converter) users() {
 		return
 	}
 	users := c.definedUsers()
-	if !slices.ContainsFunc(users, func(u user) bool { return u.name == acl.DefaultName }) {
+	definesDefault := slices.ContainsFunc(users, func(u user) bool { return u.name == acl.DefaultName })
+	if !definesDefault {
 		login := "nopass"
 		if password != nil {
 			login = ">" + password.Value()
@@ -59,13 +60,12 @@ func (c *converter) users() {
 		from := &line{} // it is listed as an addition
 		c.lines = append(c.lines, from)
 		users = append(users, user{from, acl.DefaultName, []string{"on", login, "~*", "&*", "+@all"}})
-	} else if password != nil && c.dropIn { // whoever changes a leaked password has to notice
-		password.noEquivalent("this password is NOT in effect: the rules of the user default replace it, as in Redis")
-	} else if password != nil {
-		password.notNeeded("the rules of the user default replace it, as in Redis")
 	}
 	for _, u := range users {
 		c.addUser(table, u, denied)
+	}
+	if password != nil && definesDefault {
+		c.judgeReplaced(table, password)
 	}
 	if l := c.last["acl-pubsub-default"]; l != nil {
 		l.setVerdict(Same, "rules in the ACL file", "users that are made later begin without channels")
@@ -73,6 +73,22 @@ func (c *converter) users() {
 	if !c.dropIn { // drop-in mode keeps the users in memory, so they cannot go missing
 		c.settings = append(c.settings, fallbackComment)
 		c.same("requirepass "+rand.Text(), "random: "+whyFallback)
+	}
+}
+
+// judgeReplaced gives a verdict on a requirepass beside rules for the default user. CONFIG REWRITE writes both.
+func (c *converter) judgeReplaced(table *command.Table, password *line) {
+	users, _ := table.LoadUsers("", []byte(c.Users)) // addUser has checked them
+	isInEffect := slices.ContainsFunc(users, func(u *acl.User) bool {
+		return u.Name == acl.DefaultName && !u.NoPass() && u.Accepts(acl.HashPassword([]byte(password.Value())))
+	})
+	switch {
+	case isInEffect:
+		password.notNeeded("the user default has the same password")
+	case c.dropIn: // whoever changes a leaked password has to notice
+		password.noEquivalent("this password is NOT in effect: the rules of the user default replace it, as in Redis")
+	default:
+		password.notNeeded("the rules of the user default replace it, as in Redis")
 	}
 }
 
