@@ -8,11 +8,16 @@ import (
 	"github.com/gomodule/redigo/redis"
 	"github.com/jedib0t/go-pretty/v6/table"
 
+	"redoubt/internal/redis/redisreply"
 	"redoubt/internal/shard"
 )
 
 // askShards returns nil unless sharding is on, and the user may run SHARD LIST.
 func askShards(conn redis.Conn) *shard.Summary {
+	// Without shards, SHARD LIST would count as an error in the node's statistics.
+	if info, err := redisreply.ToInfo(conn.Do("INFO", "sharding")); err == nil && info.Number("sharding_enabled") == 0 {
+		return nil
+	}
 	text, err := redis.Bytes(conn.Do("SHARD", "LIST", "JSON"))
 	summary := new(shard.Summary)
 	if err != nil || json.Unmarshal(text, summary) != nil {

@@ -105,3 +105,15 @@ func TestCertificateExpiry(t *testing.T) {
 	ca.Renew(clients, "clients", later)
 	await(clients.Cert, seconds(later))
 }
+
+// TestStatusCausesNoErrors: monitoring must not show up in the statistics as a failing client.
+func TestStatusCausesNoErrors(t *testing.T) {
+	t.Parallel()
+	p := harness.StartNode(t)
+	awaitStatus(t, p, true)
+	p.MustDo("CONFIG", "RESETSTAT")
+	harness.MustRun(t, "status", "--addr", p.Addr)
+	if stats := p.MustDo("INFO", "errorstats").(string); strings.Contains(stats, "errorstat_") {
+		t.Error(stats)
+	}
+}
