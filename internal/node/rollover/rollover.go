@@ -59,11 +59,25 @@ func (k *Keeper) Run(ctx context.Context) {
 		awaited := strings.Join(k.advance(ctx), "; ")
 		k.store()
 		if awaited != "" && awaited != k.Awaited() && ctx.Err() == nil {
-			k.Logger.Info("this node still accepts the former protection between nodes", zap.String("awaits", awaited))
+			k.report(awaited)
 		}
 		k.awaited.Store(awaited)
 		await.Sleep(ctx, interval)
 	}
+}
+
+// report logs what the node accepts while it waits.
+func (k *Keeper) report(awaited string) {
+	if len(k.Secrets.Used()) > 1 {
+		k.Logger.Info("this node still accepts the former cluster secret", zap.String("awaits", awaited))
+	}
+	if k.beginsTLS() {
+		k.Logger.Info("this node will require TLS once it has seen all nodes use it", zap.String("awaits", awaited))
+	}
+}
+
+func (k *Keeper) beginsTLS() bool {
+	return k.Transport.TLSMode() == transport.TLSAuto && !k.Transport.RequiresTLS()
 }
 
 func (k *Keeper) store() {
@@ -87,7 +101,7 @@ func (k *Keeper) store() {
 func (k *Keeper) advance(ctx context.Context) (awaited []string) {
 	used := k.Secrets.Used()
 	changesSecret := len(used) > 1
-	beginsTLS := k.Transport.TLSMode() == transport.TLSAuto && !k.Transport.RequiresTLS()
+	beginsTLS := k.beginsTLS()
 	if !changesSecret && !beginsTLS {
 		return nil
 	}

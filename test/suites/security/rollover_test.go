@@ -87,6 +87,7 @@ func TestSecretRollsOver(t *testing.T) {
 		awaited := c[0].RaftField("rollover_awaits")
 		return strings.Contains(awaited, "the same cluster secret at") && !strings.Contains(awaited, ",")
 	})
+	c[0].AwaitOutput("still accepts the former cluster secret")
 	c[2].Start()
 	mustRepeat(t, c[2], "SET", "returned", "1")
 	writeSecret(t, files[2], nextSecret)
@@ -117,6 +118,9 @@ func TestPeerTLSAuto(t *testing.T) {
 		rollTo(t, p, plain[i], peerTLS("auto", ca, ca.Issue("node", time.Now().Add(time.Hour))))
 	}
 	awaitRecord(t, c, true)
+	if out := c[0].Output(); !strings.Contains(out, "will require TLS") || strings.Contains(out, "accepts the former") {
+		t.Errorf("the log does not say what the node waits for: %s", out)
+	}
 
 	restartWithArgs(c[2], plain[2])
 	rollTo(t, c[0], c[0].Args)
