@@ -171,10 +171,16 @@ func TestLines(t *testing.T) {
 	}
 	must(0, open(Line{Cluster: 2, Parent: testLine, ParentIndex: 9, Created: at(1)}))
 	r := must(OpenReader(t.Context(), f.store, f.ids))
-	_, err := r.History(t.Context(), 0)
-	f.wantError(err, "several timelines", "--line 00000000000000a1", "restored from index 9")
-	_, err = must(r.History(t.Context(), 2)).BasesFor(12)
+	live := must(r.History(t.Context(), 0))
+	if live.Line.Cluster != 2 {
+		t.Errorf("the live timeline is %v", live.Line.Cluster)
+	}
+	_, err := live.BasesFor(12)
 	f.wantError(err, "no base snapshot", "--line 00000000000000a1 --before 10")
+
+	must(0, open(Line{Cluster: 3, Parent: testLine, ParentIndex: 5, Created: at(2)}))
+	_, err = must(OpenReader(t.Context(), f.store, f.ids)).History(t.Context(), 0)
+	f.wantError(err, "several timelines", "--line 00000000000000a1", "restored from index 9")
 
 	f.put(rootName, []byte(`{"format": 2, "founder": []}`))
 	_, err = OpenReader(t.Context(), f.store, f.ids)

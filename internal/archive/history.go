@@ -106,7 +106,7 @@ func (r *Reader) Only(ids []ClusterID) *Reader {
 	return &only
 }
 
-// History lists the objects of a timeline. If id is 0, the archive must have only one timeline.
+// History lists the objects of a timeline. The id 0 selects the live one, which has replaced all others.
 func (r *Reader) History(ctx context.Context, id ClusterID) (*History, error) {
 	return r.HistoryFor(ctx, id, 0)
 }
@@ -117,7 +117,13 @@ const Newest = math.MaxUint64
 // HistoryFor is like History, but omits everything before the last base snapshot at or before index. Its cost does not
 // grow with the retention period.
 func (r *Reader) HistoryFor(ctx context.Context, id ClusterID, index uint64) (*History, error) {
-	i := slices.IndexFunc(r.lines, func(l Line) bool { return l.Cluster == id || id == 0 && len(r.lines) == 1 })
+	if id == 0 {
+		var err error
+		if id, err = r.live(ctx); err != nil {
+			return nil, err
+		}
+	}
+	i := slices.IndexFunc(r.lines, func(l Line) bool { return l.Cluster == id })
 	if i < 0 {
 		return nil, r.askForLine(id)
 	}
@@ -125,11 +131,24 @@ func (r *Reader) HistoryFor(ctx context.Context, id ClusterID, index uint64) (*H
 	return h.list(ctx, index)
 }
 
+// live returns the timeline that has replaced all others. It returns 0 if the history forks, or if its order is unknown.
+func (r *Reader) live(ctx context.Context) (ClusterID, error) {
+	if len(r.lines) == 1 {
+		return r.lines[0].Cluster, nil
+	}
+	all, err := r.Outlines(ctx)
+	isOrdered := !slices.ContainsFunc(all, func(o Outline) bool { return o.Fault != nil })
+	if heads := all.Heads(); isOrdered && len(heads) == 1 {
+		return heads[0].Cluster, nil
+	}
+	return 0, err
+}
+
 func (r *Reader) askForLine(id ClusterID) error {
 	if len(r.lines) == 0 {
 		return fmt.Errorf("the archive at %s is empty", r.store)
 	}
-	text := "the archive has several timelines"
+	text := "the archive has several timelines, and does not show which one is live"
 	if id != 0 {
 		text = "the archive has no timeline " + id.String()
 	}

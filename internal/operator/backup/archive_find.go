@@ -1,9 +1,11 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,6 +45,10 @@ func (a Archive) Find(ctx context.Context, cfg redoubt.Config, what Query) error
 			return printErr == nil
 		})
 		bar.Clear()
+		if err == nil && a.Line == 0 && len(opened.Lines()) > 1 {
+			fmt.Fprintln(a.env().Stderr(), `Only the live timeline was searched. "redoubt archive list" shows the `+
+				"earlier ones, for --line.")
+		}
 		if found > 0 || err != nil {
 			return errors.Join(err, printErr)
 		}
@@ -79,8 +85,9 @@ func (what Query) parse() (q redoubt.ArchiveQuery, err error) {
 // The output of find abbreviates calls.
 const shownArgs, shownBytes = 10, 100
 
-// formatCall returns a call as one line of ASCII.
+// formatCall returns a call as one line of ASCII, with the name of its command in upper case.
 func formatCall(args [][]byte) string {
+	args = slices.Concat([][]byte{bytes.ToUpper(args[0])}, args[1:])
 	var shown []string
 	for _, arg := range args[:min(len(args), shownArgs)] {
 		word := words.QuoteIfNeeded(string(arg[:min(len(arg), shownBytes)]))

@@ -23,7 +23,7 @@ type archiveCmd struct {
 
 // lineFlag selects a timeline.
 type lineFlag struct {
-	Line archive.ClusterID `placeholder:"CLUSTER-ID" help:"Timeline to use if the archive contains several; see \"archive list\"."`
+	Line archive.ClusterID `placeholder:"CLUSTER-ID" help:"Timeline to use instead of the live one; see \"archive list\". The commands list and verify cover all by default."`
 }
 
 // archiveArg names the archive to inspect.
