@@ -63,28 +63,26 @@ func (m *master) exportCollection(k keyInfo) error {
 		}
 		return nil
 	}
-	found := false
-	err := read(k.name, func(args ...[]byte) error {
-		if !found { // the collection replaces any value in the target
-			found = true
-			if err := m.out.send([]byte("DEL"), k.name); err != nil {
-				return err
+	return m.out.build(k.name, func(to rebuild.Send) (int64, error) {
+		found := false
+		err := read(k.name, func(args ...[]byte) error {
+			if !found { // the collection replaces any value in the target
+				found = true
+				if err := to([]byte("DEL"), k.name); err != nil {
+					return err
+				}
 			}
+			return to(args...)
+		})
+		if err != nil || !found {
+			return noKey, err
 		}
-		return m.out.send(args...)
+		at, err := m.parseExpiry(m.conn.Do(m.expiryCommand(), k.name))
+		if at == noKey { // the key expired while it was read, so the copy may be incomplete and has no expiry time
+			err = to([]byte("DEL"), k.name)
+		}
+		return at, err
 	})
-	if err != nil || !found {
-		return err
-	}
-	at, err := m.parseExpiry(m.conn.Do(m.expiryCommand(), k.name))
-	if err != nil {
-		return err
-	}
-	if at == noKey { // the key expired while it was read, so the exported copy may be incomplete and has no expiry time
-		return m.out.send([]byte("DEL"), k.name)
-	}
-	m.keys++
-	return rebuild.ExpireAt(m.out.send, k.name, at)
 }
 
 // firstPage is small, because nothing is known yet about the size of the elements.

@@ -1,6 +1,6 @@
 // Package export writes a running server's keys, function libraries and search indexes as a command stream for
-// redis-cli --pipe. The source may be a Redoubt node, a Redis server or a Redis Cluster. Data is read with ordinary
-// commands, so the result is not a point-in-time snapshot.
+// redis-cli --pipe, or merges them into another server. The source may be a Redoubt node, a Redis server or a Redis
+// Cluster. Data is read with ordinary commands, so the result is not a point-in-time snapshot.
 package export
 
 import (
@@ -16,11 +16,9 @@ import (
 	"github.com/gomodule/redigo/redis"
 
 	"redoubt/fsm"
-	"redoubt/internal/command"
 	"redoubt/internal/interop/rebuild"
 	"redoubt/internal/interop/remote"
 	"redoubt/internal/redis/redisreply"
-	"redoubt/internal/redis/resp"
 )
 
 // Databases is the number of databases that a node has, and Redis by default.
@@ -44,37 +42,62 @@ type Options struct {
 // Result describes an export.
 type Result struct {
 	Keys, Masters int
-	Libraries     int
-	LibrariesErr  error // why the server did not list its libraries
-	Longest       int   // bytes of the longest argument
+	Longest       int // bytes of the longest argument
 
-	Indexes      []rebuild.Index
-	IndexesErr   error // why the server did not list its search indexes
-	HidesAliases bool  // the server does not report index aliases
+	Libraries, LibrariesWritten int
+	LibrariesErr                error // why the server did not list its libraries
+
+	Indexes        []rebuild.Index
+	IndexesWritten int
+	IndexesErr     error // why the server did not list its search indexes
+	HidesAliases   bool  // the server does not report index aliases
 }
 
-// export is a run of Write.
+// destination receives what an export reads. It counts what it writes in the Result.
+type destination interface {
+	library(name, source string) error
+	index(x rebuild.Index) error
+	// use selects the database of the following keys.
+	use(db int) error
+	// dumpMax returns the size of the largest value for restore.
+	dumpMax() int
+	// restore writes a key from its DUMP payload. expireAt is 0 if the key does not expire.
+	restore(key, payload []byte, expireAt int64) error
+	// build writes a key with ordinary commands.
+	build(key []byte, write builder) error
+	flush() error
+}
+
+// builder sends the commands that replace the value of a key. It returns the key's expiry time, as parseExpiry does.
+type builder func(to rebuild.Send) (expireAt int64, err error)
+
+// export is a run of Write or Merge.
 type export struct {
 	Options
 	Result
-	out     *output
+	ctx     context.Context
+	out     destination
 	dbs     map[string][]int  // databases to export, by master address
 	sources map[string]string // library sources, by name
 }
 
+func newExport(ctx context.Context, o Options) *export {
+	return &export{Options: o, ctx: ctx, dbs: make(map[string][]int), sources: make(map[string]string)}
+}
+
 // Write writes the commands to w. The output ends with a whole command even after an error.
 func Write(ctx context.Context, w io.Writer, o Options) (Result, error) {
-	x := &export{
-		Options: o,
-		dbs:     make(map[string][]int),
-		sources: make(map[string]string),
-		out:     &output{ctx: ctx, w: w, progress: o.Progress, db: -1},
-	}
-	err := cmp.Or(x.run(), x.out.flush())
+	x := newExport(ctx, o)
+	err := x.writeTo(&output{ctx: ctx, w: w, result: &x.Result, progress: o.Progress, db: -1})
+	return x.Result, err
+}
+
+func (x *export) writeTo(out destination) error {
+	x.out = out
+	err := cmp.Or(x.run(), out.flush())
 	x.Masters = len(x.dbs)
 	x.Libraries = len(x.sources)
-	x.Longest = x.out.longest
-	return x.Result, err
+	return err
 }
 
 func (x *export) run() error {
@@ -194,8 +217,7 @@ func (x *export) checkSettled(slots remote.Slots) error {
 
 func (x *export) libraries() error {
 	for _, name := range slices.Sorted(maps.Keys(x.sources)) {
-		if err := x.out.send([]byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"),
-			[]byte(x.sources[name])); err != nil {
+		if err := x.out.library(name, x.sources[name]); err != nil {
 			return err
 		}
 	}
@@ -205,7 +227,7 @@ func (x *export) libraries() error {
 // keys exports a master's databases in descending target order. A destination Redis with too few databases writes the
 // surplus keys to database 0; exporting that database last keeps them from overwriting its own keys.
 func (x *export) keys(conn redis.Conn, dbs []int, targets map[int]int) (err error) {
-	m := &master{Options: &x.Options, conn: conn, out: x.out}
+	m := &master{Options: &x.Options, ctx: x.ctx, conn: conn, out: x.out}
 	if m.hasExpireTime, err = remote.Knows(conn, "PEXPIRETIME"); err != nil {
 		return err
 	}
@@ -215,53 +237,5 @@ func (x *export) keys(conn redis.Conn, dbs []int, targets map[int]int) (err erro
 			return fmt.Errorf("database %d: %w", db, err)
 		}
 	}
-	x.Keys += m.keys
 	return nil
-}
-
-// output buffers and writes the exported commands.
-type output struct {
-	ctx      context.Context
-	w        io.Writer
-	pending  []byte // not yet written to w
-	progress func(bytes int)
-	db       int // the database selected by the output so far
-	longest  int // the length of the longest argument
-}
-
-// send is a rebuild.Send. It fails once the context has ended.
-func (o *output) send(args ...[]byte) (err error) {
-	if err := o.ctx.Err(); err != nil {
-		return err
-	}
-	size := 0
-	for _, arg := range args {
-		size += len(arg)
-		o.longest = max(o.longest, len(arg))
-	}
-	o.progress(size)
-	o.pending, err = resp.WriteCommand(o.w, o.pending, args)
-	return err
-}
-
-func (o *output) flush() error {
-	if len(o.pending) == 0 {
-		return nil
-	}
-	_, err := o.w.Write(o.pending)
-	return err
-}
-
-// use selects the database of the following commands.
-func (o *output) use(db int) error {
-	if db == o.db {
-		return nil
-	}
-	o.db = db
-	if db != 0 {
-		if err := o.send([]byte("ECHO"), []byte(command.ExpectSelect)); err != nil {
-			return err
-		}
-	}
-	return o.send([]byte("SELECT"), resp.Decimal(int64(db)))
 }

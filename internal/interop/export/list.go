@@ -31,7 +31,7 @@ func (m *master) list(key []byte, to rebuild.Send) error {
 	switch {
 	case err != nil, isIntact:
 		return err
-	case size > dumpMax:
+	case size > wholeMax:
 		return errListChanges
 	}
 	whole, err := redis.ByteSlices(m.conn.Do("LRANGE", key, 0, -1))

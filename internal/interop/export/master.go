@@ -2,6 +2,7 @@ package export
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -10,15 +11,13 @@ import (
 
 	"redoubt/internal/interop/rebuild"
 	"redoubt/internal/redis/redisreply"
-	"redoubt/internal/redis/resp"
 )
 
 const (
 	pageMax   = 500     // keys or elements in one request
 	pageBytes = 4 << 20 // value bytes per request, unless a single value is larger
-	// dumpMax is the size of the largest value that is written as one RESTORE. It stays well below a node's default
-	// proto-max-bulk-len.
-	dumpMax = 32 << 20
+	// wholeMax is the size of the largest collection that is read or written by one command.
+	wholeMax = 32 << 20
 	// retriesMax limits the retries for a key whose type keeps changing.
 	retriesMax = 3
 )
@@ -38,10 +37,10 @@ const noKey = -2
 // Errors of conn.Send are ignored throughout: the connection remembers them, and the next Do or Flush returns them.
 type master struct {
 	*Options
+	ctx  context.Context
 	conn redis.Conn
-	out  *output
+	out  destination
 	db   int // the database selected on conn
-	keys int // number of keys written
 
 	hasExpireTime bool // the server has PEXPIRETIME (Redis 7.0)
 	noFieldTimes  bool // the server has rejected HPEXPIRETIME (Redis 7.4)
@@ -66,7 +65,7 @@ func (m *master) exportDatabase(db, target int) error {
 	for cursor := "0"; ; {
 		next, names, err := m.scanPage("SCAN", cursor, "MATCH", cmp.Or(m.Match, "*"), "COUNT", pageMax)
 		// Writing also checks the context, but a selective pattern may leave nothing to write for a long time.
-		if err := cmp.Or(err, m.out.ctx.Err()); err != nil {
+		if err := cmp.Or(err, m.ctx.Err()); err != nil {
 			return err
 		}
 		if len(names) > 0 {
@@ -164,7 +163,7 @@ func (m *master) receiveAll() (any, error) { return m.conn.Do("") }
 func (m *master) readCommand(k keyInfo) string {
 	hasOnlyDump := k.kind != "string" && m.reader(k.kind) == nil // the type of an unknown module
 	switch {
-	case m.Dump && (k.size <= dumpMax || hasOnlyDump):
+	case m.Dump && (k.size <= int64(m.out.dumpMax()) || hasOnlyDump):
 		return "DUMP"
 	case k.kind == "string":
 		return "GET"
@@ -208,7 +207,7 @@ func (m *master) receiveKey(k keyInfo) (done bool, _ error) {
 	isDump := m.readCommand(k) == "DUMP"
 	// A node rejects a DUMP that exceeds its limits with a generic error. "ERR unknown" is generic too, but means that
 	// the server has disabled DUMP, which has to be reported.
-	tooLarge := len(value) > dumpMax ||
+	tooLarge := len(value) > m.out.dumpMax() ||
 		redisreply.Is(err, redisreply.Generic) && !redisreply.Is(err, redisreply.Unknown)
 	switch {
 	case isWrongType(err), isDump && tooLarge && m.reader(k.kind) != nil:
@@ -218,12 +217,12 @@ func (m *master) receiveKey(k keyInfo) (done bool, _ error) {
 	case err != nil, expiryErr != nil:
 		return false, cmp.Or(err, expiryErr)
 	}
-	m.keys++
-	if !isDump {
-		return true, rebuild.String(m.out.send, k.name, value, expireAt)
+	if isDump {
+		return true, m.out.restore(k.name, value, expireAt)
 	}
-	return true, m.out.send([]byte("RESTORE"), k.name, resp.Decimal(expireAt), value,
-		[]byte("REPLACE"), []byte("ABSTTL"))
+	return true, m.out.build(k.name, func(to rebuild.Send) (int64, error) {
+		return expireAt, rebuild.String(to, k.name, value, 0)
+	})
 }
 
 func (m *master) expiryCommand() string {

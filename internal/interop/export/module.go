@@ -1,7 +1,6 @@
 package export
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -113,11 +112,12 @@ func readSynonyms(conn redis.Conn, x *rebuild.Index) error {
 
 // indexes writes the search indexes. They come before the keys, so that they are complete when the last key is loaded.
 func (x *export) indexes() error {
-	for i := range x.Indexes {
-		for _, args := range x.Indexes[i].Commands() {
-			if err := cmp.Or(x.out.use(0), x.out.send(args...)); err != nil {
-				return err
-			}
+	for _, index := range x.Indexes {
+		if index.Definition == nil {
+			continue
+		}
+		if err := x.out.index(index); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -78,7 +78,7 @@ See docs/guides/recover-a-cluster.md.
   REDOUBT_WITH_PASSWORD=... redoubt compare --with redis.example:6380 --with-tls
 `,
 	"export": `  redoubt export --addr 127.0.0.1:6379 | redis-cli -h other --pipe
-  redoubt export --addr 127.0.0.1:7101 --match 'cart:*' | redis-cli -h live --pipe
+  redoubt export --addr 127.0.0.1:7101 --match 'cart:*' --into live:6379
   redoubt export --addr 127.0.0.1:6379 --rdb dump.rdb
 `,
 	"completion": `  source <(redoubt completion bash)

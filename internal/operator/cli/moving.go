@@ -32,7 +32,42 @@ func (i *importCmd) Run(ctx context.Context, node *settings.Node) error {
 	}))
 }
 
-// exportCmd writes the keys of a running cluster as commands for any Redis, or as an RDB file.
+// otherAccess holds the flags for a second server. The passwords and certificates for --addr are never sent to it.
+type otherAccess struct {
+	User         string `help:"User to log in as on the other server."`
+	Password     string `help:"Password for ${flag}-user. Prefer ${variable}_PASSWORD or ${flag}-password-file, since other local users can see flags."`
+	PasswordFile string `help:"Read the password for ${flag}-user from the first line of this file."`
+	TLS          bool   `name:"tls" help:"Connect to the other server with TLS. Use --tls for the connection to --addr."`
+	Cacert       string `help:"CA certificates (PEM) for verifying the other server. Default: the system roots."`
+	Cert         string `help:"Client certificate (PEM) to present to the other server."`
+	Key          string `help:"Private key (PEM) for ${flag}-cert."`
+	SNI          string `name:"sni" help:"Name to expect in the other server's certificate. Default: the host being connected to."`
+	Insecure     bool   `help:"Do not verify the other server's certificate."`
+}
+
+func (a *otherAccess) target(addr string, timeout time.Duration, env *osenv.Env) client.Target {
+	return client.Target{
+		Addr:    addr,
+		Timeout: timeout,
+		Login: client.Login{
+			User:         a.User,
+			Password:     a.Password,
+			PasswordFile: a.PasswordFile,
+		},
+		TLS: client.TLS{
+			Enabled:  a.TLS,
+			CACert:   a.Cacert,
+			Cert:     a.Cert,
+			Key:      a.Key,
+			SNI:      a.SNI,
+			Insecure: a.Insecure,
+		},
+		Dialer: &dial.Dialer{Network: env.Network},
+		Env:    env,
+	}
+}
+
+// exportCmd writes the keys of a running cluster as commands for any Redis, as an RDB file, or into another server.
 type exportCmd struct {
 	nodeAddr `embed:""`
 	Out      string      `help:"Output file, or - for standard output." default:"-"`
@@ -44,10 +79,13 @@ type exportCmd struct {
 	Dump     bool        `help:"Export values as RESTORE commands with DUMP payloads. This is exact, but requires Redis 7.2 or later."`
 	RDB      string      `name:"rdb" placeholder:"FILE" help:"Write a point-in-time RDB file instead of commands; - for standard output."`
 	For      string      `help:"Server that will load the RDB file: redis (7.0), redis-7.2, redis-8.6 or valkey. Later versions can load it as well." enum:"redis,redis-7.2,redis-8.6,valkey" default:"redis"`
+
+	Into   *string     `placeholder:"HOST:PORT" env:"-" help:"Instead of writing commands, add the keys to this other server, whose clients may keep writing. Keys that it already has are listed and left alone."`
+	Access otherAccess `embed:"" prefix:"into-" set:"flag=--into" set:"variable=REDOUBT_INTO"`
 }
 
 func (e *exportCmd) options(env *osenv.Env) *moving.Export {
-	return &moving.Export{
+	o := &moving.Export{
 		Env:     env,
 		Out:     e.Out,
 		DB:      e.DB,
@@ -59,30 +97,30 @@ func (e *exportCmd) options(env *osenv.Env) *moving.Export {
 		RDB:     e.RDB,
 		For:     e.For,
 	}
+	if e.Into != nil {
+		o.Into = new(e.Access.target(*e.Into, e.Timeout, env))
+	}
+	return o
 }
 
 // Validate is called by kong.
-func (e *exportCmd) Validate() error { return e.options(nil).Check() }
+func (e *exportCmd) Validate() error { return e.options(new(osenv.Env)).Check() }
 
 // Run is called by kong.
 func (e *exportCmd) Run(ctx context.Context, node *settings.Node) error {
-	return advice.ToolError(e.options(node.Env).Run(ctx, e.target(node)))
+	from, o := e.target(node), e.options(node.Env)
+	if o.Into != nil {
+		o.Into.Secrets = from.Secrets // a login proves the secret without sending it
+	}
+	return advice.ToolError(o.Run(ctx, from))
 }
 
 // compareCmd compares the keys of a running cluster with those of another server.
 type compareCmd struct {
 	nodeAddr `embed:""`
 
-	With             string `required:"" placeholder:"HOST:PORT" help:"The other server: Redis, Valkey, any node of a Redis Cluster, or a node of another Redoubt cluster."`
-	WithUser         string `help:"User to log in as on the other server."`
-	WithPassword     string `help:"Password for --with-user. Prefer REDOUBT_WITH_PASSWORD or --with-password-file, since other local users can see flags."`
-	WithPasswordFile string `help:"Read the password for --with-user from the first line of this file."`
-	WithTLS          bool   `name:"with-tls" help:"Connect to the other server with TLS. Use --tls for the connection to --addr."`
-	WithCacert       string `help:"CA certificates (PEM) for verifying the other server. Default: the system roots."`
-	WithCert         string `help:"Client certificate (PEM) to present to the other server."`
-	WithKey          string `help:"Private key (PEM) for --with-cert."`
-	WithSNI          string `name:"with-sni" help:"Name to expect in the other server's certificate. Default: the host being connected to."`
-	WithInsecure     bool   `help:"Do not verify the other server's certificate."`
+	With   string      `required:"" placeholder:"HOST:PORT" help:"The other server: Redis, Valkey, any node of a Redis Cluster, or a node of another Redoubt cluster."`
+	Access otherAccess `embed:"" prefix:"with-" set:"flag=--with" set:"variable=REDOUBT_WITH"`
 
 	MoveDB    map[int]int   `placeholder:"FROM=TO" help:"Compare database FROM of the other server with database TO of this cluster, as after import --move-db. May be repeated."`
 	Tolerance time.Duration `default:"1s" help:"Treat expiry times as equal if they differ by no more than this."`
@@ -92,29 +130,9 @@ type compareCmd struct {
 
 // Run is called by kong.
 func (c *compareCmd) Run(ctx context.Context, node *settings.Node) error {
-	// The passwords and certificates for --addr are never sent to the other server.
-	there := client.Target{
-		Addr:    c.With,
-		Timeout: c.Timeout,
-		Login: client.Login{
-			User:         c.WithUser,
-			Password:     c.WithPassword,
-			PasswordFile: c.WithPasswordFile,
-		},
-		TLS: client.TLS{
-			Enabled:  c.WithTLS,
-			CACert:   c.WithCacert,
-			Cert:     c.WithCert,
-			Key:      c.WithKey,
-			SNI:      c.WithSNI,
-			Insecure: c.WithInsecure,
-		},
-		Dialer: &dial.Dialer{Network: node.Env.Network},
-		Env:    node.Env,
-	}
 	return advice.ToolError(moving.Compare(ctx, moving.Comparison{
 		Here:      c.target(node),
-		There:     there,
+		There:     c.Access.target(c.With, c.Timeout, node.Env),
 		MoveDB:    c.MoveDB,
 		Tolerance: c.Tolerance,
 		Settle:    c.Settle,

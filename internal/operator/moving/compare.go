@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/gomodule/redigo/redis"
@@ -13,7 +12,6 @@ import (
 	"redoubt/internal/interop/remote"
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/operator/client"
-	"redoubt/internal/redis/redisreply"
 	"redoubt/internal/system/console"
 )
 
@@ -33,9 +31,10 @@ func Compare(ctx context.Context, c Comparison) error {
 	}
 	bar := console.NewCounter(c.Here.Env.Stderr(), "compare")
 	differ, change := 0, 0
+	dialThere := func(addr string) (redis.Conn, error) { return dialOther(c.There.At(addr), "with") }
 	counts, err := compare.Compare(ctx, compare.Options{
 		Here:      c.Here.Server(),
-		There:     remote.Server{Addr: c.There.Addr, Dial: c.dialOther},
+		There:     remote.Server{Addr: c.There.Addr, Dial: dialThere},
 		Moved:     c.MoveDB,
 		Tolerance: c.Tolerance,
 		Settle:    c.Settle,
@@ -94,22 +93,4 @@ func differenceText(d compare.Difference) string {
 		return fmt.Sprintf("key %.200q of database %d keeps changing", d.Name, d.DB)
 	}
 	return fmt.Sprintf("key %.200q of database %d %s", d.Name, d.DB, d.What)
-}
-
-// withFlags replaces the flag names in a message with their --with- counterparts.
-var withFlags = strings.NewReplacer("--password", "--with-password", "--cacert", "--with-cacert", "--cert",
-	"--with-cert", "--key", "--with-key")
-
-// dialOther connects to the other server. Its errors name the flags for that server.
-func (c Comparison) dialOther(addr string) (redis.Conn, error) {
-	conn, err := c.There.DialAt(addr)
-	if err != nil {
-		return nil, errors.New(withFlags.Replace(err.Error()))
-	}
-	if _, err := conn.Do("PING"); err != nil && !redisreply.Is(err, redisreply.NoPerm) {
-		_ = conn.Close()
-		return nil, fmt.Errorf(
-			"%v; REDOUBT_WITH_PASSWORD, --with-user and --with-tls configure access to the other server", err)
-	}
-	return conn, nil
 }

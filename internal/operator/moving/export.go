@@ -23,7 +23,7 @@ import (
 	"redoubt/internal/system/osenv"
 )
 
-// Export describes an export of a running cluster, as commands for any Redis or as an RDB file.
+// Export describes an export of a running cluster, as commands for any Redis, as an RDB file, or into another server.
 type Export struct {
 	Env *osenv.Env
 
@@ -36,6 +36,8 @@ type Export struct {
 	Dump    bool   // write values as calls of RESTORE
 	RDB     string // the RDB file to write instead of commands
 	For     string // the server that will load that file
+
+	Into *client.Target // the server to merge into instead of writing commands
 }
 
 // namedMax is how many omitted items of one kind are named.
@@ -47,6 +49,10 @@ func (e *Export) Check() error {
 	case e.RDB != "" && (e.Out != "-" || e.DB >= 0 || e.Dump || len(e.MoveDB) > 0):
 		return errors.New("--rdb writes all databases to the file that it names: it cannot be combined with --out, " +
 			"--db, --move-db or --dump")
+	case e.Into != nil && (e.Out != "-" || e.RDB != ""):
+		return errors.New("--into cannot be combined with --out or --rdb")
+	case e.Into != nil && e.Into.Addr == "":
+		return errors.New("--into needs an address")
 	case e.Indexes && (e.RDB != "" || !e.hasIndexes()):
 		return errors.New("--indexes cannot be combined with --rdb or a --move-db of database 0")
 	case e.Match != nil && *e.Match == "": // such as an unset variable of a script, which must not select all keys
@@ -71,12 +77,13 @@ func (e *Export) Run(ctx context.Context, node client.Target) error {
 	case e.RDB != "":
 		err = e.writeRDB(ctx, node)
 	default:
-		err = e.writeCommands(ctx, node)
+		err = e.writeKeys(ctx, node)
 	}
-	if err != nil && e.RDB == "" && e.Out == "-" && !console.IsTerminal(e.Env.Stdout()) {
+	printsCommands := e.RDB == "" && e.Into == nil && e.Out == "-"
+	if err != nil && printsCommands && !console.IsTerminal(e.Env.Stdout()) {
 		fmt.Fprint(e.Env.Stdout(), incomplete)
 	}
-	if err == nil && e.isUnfiltered() { // no command lists them
+	if err == nil && e.isWhole() { // no command lists them
 		fmt.Fprintln(e.Env.Stderr(),
 			"scripts for EVALSHA, if there are any, were left out: clients have to load them again")
 	}
@@ -91,12 +98,15 @@ func (e *Export) store() location.Store { return location.Store{Env: e.Env} }
 // isUnfiltered reports whether the export covers all databases and keys.
 func (e *Export) isUnfiltered() bool { return e.DB < 0 && e.Match == nil }
 
+// isWhole reports whether the export is meant to replace its source, so that the target needs users and scripts too.
+func (e *Export) isWhole() bool { return e.isUnfiltered() && e.Into == nil }
+
 // hasIndexes reports whether the commands create the search indexes, which cover the keys of database 0.
 func (e *Export) hasIndexes() bool { return (e.Indexes || e.isUnfiltered()) && e.MoveDB.Target(0) == 0 }
 
 // users writes the file of --users, and returns what the summary has to say about the users.
 func (e *Export) users(ctx context.Context, node client.Target) (summary string, err error) {
-	if e.Users == "" && !e.isUnfiltered() {
+	if e.Users == "" && !e.isWhole() {
 		return "", nil
 	}
 	conn, err := node.Dial()
@@ -126,7 +136,7 @@ func isOpen(rules []string) bool {
 		rules[len(rules)-1] == "+@all"
 }
 
-func (e *Export) writeCommands(ctx context.Context, node client.Target) error {
+func (e *Export) writeKeys(ctx context.Context, node client.Target) error {
 	bar := console.NewProgress(e.Env.Stderr(), -1, "export")
 	unknown := 0
 	ofKind := make(map[string]int)
@@ -149,10 +159,11 @@ func (e *Export) writeCommands(ctx context.Context, node client.Target) error {
 	if e.Match != nil {
 		o.Match = *e.Match
 	}
-	var result export.Result
-	err := e.store().PutFrom(ctx, e.Out, func(out io.Writer) (err error) {
-		result, err = export.Write(ctx, out, o)
-		return err
+	kept := 0
+	result, err := e.write(ctx, o, func(what string) {
+		kept++
+		_ = bar.Clear()
+		fmt.Fprintln(e.Env.Stdout(), what, "exists on both sides")
 	})
 	_ = bar.Clear()
 	if err != nil && ctx.Err() != nil {
@@ -162,10 +173,30 @@ func (e *Export) writeCommands(ctx context.Context, node client.Target) error {
 	}
 	e.summarise(result)
 	err = e.summariseIndexes(result)
+	if kept > 0 {
+		e.printLine("%d names exist on both sides: %s keeps what it has under them", kept, e.Into.Addr)
+	}
 	if unknown > 0 {
 		return fmt.Errorf("%d keys of types that can't be exported were left out", unknown)
 	}
 	return err
+}
+
+// write sends the export to Out or Into. kept is as for export.Merge.
+func (e *Export) write(ctx context.Context, o export.Options, kept func(string)) (result export.Result, err error) {
+	if e.Into == nil {
+		err = e.store().PutFrom(ctx, e.Out, func(out io.Writer) (err error) {
+			result, err = export.Write(ctx, out, o)
+			return err
+		})
+		return result, err
+	}
+	conn, err := dialOther(*e.Into, "into")
+	if err != nil {
+		return result, err
+	}
+	defer conn.Close()
+	return export.Merge(ctx, conn, o, kept)
 }
 
 // summariseIndexes reports how many search indexes were written or omitted, and fails if one could not be read.
@@ -181,17 +212,14 @@ func (e *Export) summariseIndexes(r export.Result) error {
 			"and no --move-db of database 0", len(r.Indexes))
 		return nil
 	}
-	lost, written := 0, 0
+	lost := 0
 	for _, x := range r.Indexes {
-		if x.Definition != nil {
-			written++
-		}
 		if x.Lost != "" {
 			lost++
 			e.printLine("left out: %s", x.Lost)
 		}
 	}
-	e.printLine("%d search indexes written", written)
+	e.printLine("%d search indexes written", r.IndexesWritten)
 	if r.HidesAliases {
 		e.printLine("aliases, TEMPORARY and PHONETIC of search indexes, if there are any, were left out: " +
 			"FT.INFO does not tell them")
@@ -231,7 +259,7 @@ func (e *Export) summarise(r export.Result) {
 	case r.LibrariesErr != nil:
 		e.printLine("libraries of functions, if there are any, were left out: %v", r.LibrariesErr)
 	case r.Libraries > 0 && e.isUnfiltered():
-		e.printLine("%d libraries of functions written", r.Libraries)
+		e.printLine("%d libraries of functions written", r.LibrariesWritten)
 	case r.Libraries > 0:
 		e.printLine("%d libraries of functions were left out: --db and --match select only keys", r.Libraries)
 	}

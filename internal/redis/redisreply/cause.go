@@ -61,6 +61,12 @@ func IsWrongArity(err error) bool {
 	return strings.Contains(string(reply), "wrong number of arguments")
 }
 
+// IsNameTaken reports whether err says that the key, library, function, index or alias to be created exists.
+func IsNameTaken(err error) bool {
+	reply, _ := errors.AsType[redis.Error](err)
+	return strings.Contains(string(reply), "already exists")
+}
+
 // LacksCode reports whether err is an error reply that does not begin with a code, like most of those of search.
 func LacksCode(err error) bool {
 	reply, _ := errors.AsType[redis.Error](err)

@@ -203,7 +203,7 @@ func newArchivedStory(t *testing.T) *story {
 }
 
 // inRehearsal adapts the commands of copyPage to the cluster of newArchivedStory.
-var inRehearsal = strings.NewReplacer("s3://bucket/production", "my-archive", "-h 10.0.0.1", "-p 7001")
+var inRehearsal = strings.NewReplacer("s3://bucket/production", "my-archive", "10.0.0.1:6379", "127.0.0.1:7001")
 
 // startCopy starts node 4 on a restored directory, and waits until it serves.
 func (s *story) startCopy() {
@@ -237,8 +237,8 @@ func TestStoryOfFlush(t *testing.T) {
 	find := inRehearsal.Replace(blocks[0])
 	restore := inRehearsal.Replace(blocks[1])
 	copyBack := inRehearsal.Replace(blocks[2])
-	s.node(1).MustDo("FLUSHALL")
-	s.node(2).MustDo("SET", "later", "1")
+	s.node(1).MustDo("flushall")
+	s.node(2).MustDo("MSET", "later", "1", "cart:2", "plums")
 	s.node(1).AwaitArchive()
 	found := regexp.MustCompile(`(?m)^(\d+) .* FLUSHALL$`).FindStringSubmatch(s.run(find))
 	if found == nil {
@@ -246,8 +246,8 @@ func TestStoryOfFlush(t *testing.T) {
 	}
 	s.run(strings.Replace(restore, "INDEX", found[1], 1))
 	s.startCopy()
-	s.run(copyBack)
-	for key, want := range map[string]any{"cart:1": "apples", "cart:2": "pears", "visits": nil, "later": "1"} {
+	harness.MustContain(t, s.run(copyBack), `key "cart:2" of database 0 exists on both sides`)
+	for key, want := range map[string]any{"cart:1": "apples", "cart:2": "plums", "visits": "7", "later": "1"} {
 		s.expect(key, want)
 	}
 }
