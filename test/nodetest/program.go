@@ -18,6 +18,9 @@ import (
 	"redoubt/test/tier"
 )
 
+// A node without access keys must not ask for the role of the machine that runs the tests.
+func init() { _ = os.Setenv("AWS_EC2_METADATA_DISABLED", "true") } // the name is valid
+
 // Patience is how long a condition may take that should come much sooner. The variable REDOUBT_TEST_PATIENCE changes
 // it, for tests beside programs that leave them little of the machine.
 var Patience = patience()

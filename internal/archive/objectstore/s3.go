@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -27,8 +25,7 @@ func IsS3(location string) bool { return strings.HasPrefix(location, s3Scheme) }
 // amazonHost is the endpoint that stands for all regions of Amazon.
 const amazonHost = "s3.amazonaws.com"
 
-// S3Options select the service. The access keys come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, from the
-// variables of MinIO, or from the files and services that the tools of AWS use.
+// S3Options select the service. For the access keys, see findKeys.
 type S3Options struct {
 	Endpoint string // a URL; the default is that of Amazon
 	Region   string // the default is what the service reports, or else AWS_REGION
@@ -39,9 +36,9 @@ type s3Store struct {
 	bucket, prefix string
 	host           string
 	options        minio.Options
-	keys           keyChain
+	keys           *keyCache
 	versioning     versioning
-	connected      atomic.Pointer[minio.Client]
+	proven         atomic.Pointer[minio.Client] // a client whose region the store has accepted
 }
 
 // NewS3 returns the store below a prefix of a bucket. It does not access the store.
@@ -57,13 +54,12 @@ func NewS3(bucket, prefix string, o S3Options) (Store, error) {
 	if prefix != "" {
 		prefix += "/"
 	}
-	s := &s3Store{bucket: bucket, prefix: prefix, host: endpoint.Host}
-	s.options = minio.Options{Secure: endpoint.Scheme == "https", Region: o.Region, Creds: credentials.New(&s.keys)}
+	s := &s3Store{bucket: bucket, prefix: prefix, host: endpoint.Host, keys: newKeyCache(findKeys)}
+	s.options = minio.Options{Secure: endpoint.Scheme == "https", Region: o.Region, Creds: credentials.New(s.keys)}
 	network, err := newTransport(s.options.Secure)
 	if err != nil {
 		return nil, err
 	}
-	s.keys.client = &http.Client{Transport: network}
 	adapted := &adapter{keys: s.options.Creds, versioning: &s.versioning, next: network}
 	if path := strings.Trim(endpoint.Path, "/"); path != "" {
 		adapted.basePath = "/" + path
@@ -75,33 +71,23 @@ func NewS3(bucket, prefix string, o S3Options) (Store, error) {
 
 func (s *s3Store) String() string { return strings.TrimSuffix(s3Scheme+s.bucket+"/"+s.prefix, "/") }
 
-// client returns the client for the region of the bucket.
+// client returns a client for the next call. A client keeps the region that it has looked up, which may be a guess. So
+// each call gets a new one until a request has succeeded.
 func (s *s3Store) client(ctx context.Context) (*minio.Client, error) {
-	if c := s.connected.Load(); c != nil {
-		return c, nil
-	}
-	c, err := s.newClient(s.options.Region)
-	// AWS_REGION is the region in which this process runs. The bucket may be in another.
-	if fallback := os.Getenv("AWS_REGION"); err == nil && s.options.Region == "" && fallback != "" {
-		if _, err = c.GetBucketLocation(ctx, s.bucket); minio.ToErrorResponse(err).StatusCode != 0 {
-			// The service does not report the bucket's region.
-			c, err = s.newClient(fallback)
-		}
-	}
-	if err != nil {
+	if err := s.keys.await(ctx); err != nil {
 		return nil, err
 	}
-	s.connected.Store(c)
-	return c, nil
-}
-
-func (s *s3Store) newClient(region string) (*minio.Client, error) {
+	if c := s.proven.Load(); c != nil {
+		return c, nil
+	}
 	options := s.options
-	options.Region = region
+	guide := &regionGuide{next: options.Transport}
+	options.Transport = guide
 	c, err := minio.New(s.host, &options)
 	if err != nil {
 		return nil, err
 	}
+	guide.accepted = func() { s.proven.CompareAndSwap(nil, c) }
 	// The client would replace a regional endpoint by its dual-stack name, which a private network may not route.
 	c.SetS3EnableDualstack(s.host == amazonHost || strings.Contains(s.host, ".dualstack."))
 	return c, nil
@@ -136,7 +122,8 @@ func (s *s3Store) Get(ctx context.Context, name string) (io.ReadCloser, int64, e
 	d := &download{ctx: ctx, core: minio.Core{Client: c}, bucket: s.bucket, key: s.prefix + name}
 	err = d.begin()
 	// Amazon denies a missing object instead of reporting it, unless the user may list the whole bucket.
-	if minio.ToErrorResponse(err).Code == minio.AccessDenied && s.isUnlisted(ctx, name) {
+	code := minio.ToErrorResponse(err).Code
+	if (code == minio.AccessDenied || code == unexplainedNotFound) && s.isUnlisted(ctx, name) {
 		err = missingError{err}
 	}
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -18,7 +20,22 @@ import (
 	"redoubt/internal/archive/s3model"
 )
 
+// clearAWS hides the machine's own keys, profiles and role.
+func clearAWS(t *testing.T) {
+	for _, variable := range os.Environ() {
+		name, _, _ := strings.Cut(variable, "=")
+		if strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "MINIO_") {
+			t.Setenv(name, "")
+		}
+	}
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("AWS_CONFIG_FILE", filepath.Join(os.Getenv("HOME"), "config"))
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(os.Getenv("HOME"), "credentials"))
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+}
+
 func openS3(t *testing.T, endpoint string) subject {
+	clearAWS(t)
 	t.Setenv("AWS_ACCESS_KEY_ID", "key")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", s3model.SecretKey)
 	store, err := NewS3(s3model.Bucket, "prefix", S3Options{Endpoint: endpoint, Region: "eu-west-1"})
@@ -219,5 +236,27 @@ func TestDeniedObject(t *testing.T) {
 		if err := s.getError("key"); err == nil || errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("mayList=%t: %v", mayList, err)
 		}
+	}
+}
+
+func TestNotFoundOfProxy(t *testing.T) {
+	model := s3model.New(s3model.Behaviour{})
+	hasRoute := true
+	s := openInProcess(t, anyEndpoint, func(w http.ResponseWriter, r *http.Request) {
+		if !hasRoute || strings.HasSuffix(r.URL.Path, "/missing") {
+			http.NotFound(w, r)
+			return
+		}
+		model.ServeHTTP(w, r)
+	})
+	s.create("intact")
+	s.want(s.getError("missing"), fs.ErrNotExist)
+	s.delete("missing")
+	hasRoute = false
+	if err := s.getError("intact"); err == nil || errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("Get: %v", err)
+	}
+	if s.store.Delete(t.Context(), "intact") == nil {
+		t.Error("Delete has succeeded")
 	}
 }

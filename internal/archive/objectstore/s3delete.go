@@ -41,6 +41,9 @@ func (s *s3Store) Delete(ctx context.Context, name string) error {
 	if err == nil {
 		err = s.deleteKey(ctx, c, s.prefix+name)
 	}
+	if minio.ToErrorResponse(err).Code == unexplainedNotFound && s.isUnlisted(ctx, name) {
+		return nil
+	}
 	return s.explain(ctx, err)
 }
 

@@ -1,83 +1,113 @@
 package objectstore
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"net/http"
-	"os"
-	"strings"
 	"sync/atomic"
+	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"golang.org/x/sync/singleflight"
 )
 
-// keyChain takes the access keys from the first source that has any. Without keys, requests are anonymous, which some
-// stores allow. Unlike the chain of the MinIO client, keyChain remembers why the sources have failed.
+// lookupPause is the least time between two lookups of the access keys.
+const lookupPause = time.Second
+
+// errNoAnswer stands in for the outcome of a lookup that is still running.
+var errNoAnswer = errors.New("the source of the keys has not answered")
+
+// keyCache gives the MinIO client its access keys, and renews them in the background. The caches of both libraries drop
+// valid keys when an early renewal fails, and that of the MinIO client makes requests wait past their deadlines.
 //
-// credentials.Credentials serializes the calls of a provider.
-type keyChain struct {
-	client  *http.Client // for credential services, whose requests must bypass the adapter
-	file    credentials.FileAWSCredentials
-	role    credentials.IAM
-	current credentials.Provider   // nil: there are no keys
-	lack    atomic.Pointer[string] // why there are no keys
+// Without keys, requests are anonymous, which some stores allow.
+type keyCache struct {
+	find    func(context.Context) (aws.Credentials, error)
+	lookups singleflight.Group
+	last    atomic.Pointer[lookup]
+}
+
+// lookup is the outcome of a search for keys.
+type lookup struct {
+	keys aws.Credentials // after a failure, the previous keys: only the store knows for sure when they expire
+	err  error
+	due  time.Time // of the next lookup; zero: never
+}
+
+func (l *lookup) isDue() bool { return !l.due.IsZero() && !time.Now().Before(l.due) }
+
+func newKeyCache(find func(context.Context) (aws.Credentials, error)) *keyCache {
+	k := &keyCache{find: find}
+	k.last.Store(&lookup{err: errNoAnswer})
+	return k
+}
+
+// await waits for a lookup if it is the first, or if the keys have expired.
+func (k *keyCache) await(ctx context.Context) error {
+	last := k.last.Load()
+	isFirst := errors.Is(last.err, errNoAnswer)
+	if !isFirst && !(last.keys.Expired() && last.isDue()) {
+		return nil
+	}
+	select {
+	case <-k.renew():
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// renew starts a lookup unless one is running.
+func (k *keyCache) renew() <-chan singleflight.Result {
+	return k.lookups.DoChan("", func() (any, error) {
+		keys, err := k.find(context.Background())
+		next := &lookup{keys: keys, err: err}
+		switch {
+		case err != nil:
+			next.keys = k.last.Load().keys
+			next.due = time.Now().Add(lookupPause)
+		case keys.CanExpire:
+			next.due = time.Now().Add(max(time.Until(keys.Expires)/5*4, lookupPause))
+		}
+		k.last.Store(next)
+		return nil, nil
+	})
+}
+
+// lack returns why requests have no valid keys, or nil.
+func (k *keyCache) lack() error {
+	switch last := k.last.Load(); {
+	case !last.keys.HasKeys():
+		return fmt.Errorf("there are no access keys: %w", last.err)
+	case last.keys.Expired():
+		return fmt.Errorf("the access keys have expired: %w", cmp.Or(last.err, errNoAnswer))
+	}
+	return nil
+}
+
+// Retrieve implements credentials.Provider. It never waits.
+func (k *keyCache) Retrieve() (credentials.Value, error) {
+	last := k.last.Load()
+	if last.isDue() {
+		k.renew()
+	}
+	if !last.keys.HasKeys() {
+		return credentials.Value{SignerType: credentials.SignatureAnonymous}, nil
+	}
+	return credentials.Value{
+		AccessKeyID:     last.keys.AccessKeyID,
+		SecretAccessKey: last.keys.SecretAccessKey,
+		SessionToken:    last.keys.SessionToken,
+		SignerType:      credentials.SignatureV4,
+	}, nil
 }
 
 // RetrieveWithCredContext implements credentials.Provider.
-func (k *keyChain) RetrieveWithCredContext(caller *credentials.CredContext) (credentials.Value, error) {
-	own := *caller
-	own.Client = k.client
-	k.current = nil
-	lack := "AWS_ACCESS_KEY_ID is not set"
-	for _, source := range []credentials.Provider{&credentials.EnvAWS{}, &credentials.EnvMinio{}, &k.file, &k.role} {
-		if source == &k.role {
-			k.lack.CompareAndSwap(nil, new(fmt.Sprintf("%s; %s has not answered", lack, roleSource())))
-		}
-		keys, err := source.RetrieveWithCredContext(&own)
-		switch {
-		case keys.AccessKeyID != "" || keys.SecretAccessKey != "":
-			k.current = source
-			k.lack.Store(nil)
-			if keys.SignerType.IsAnonymous() {
-				k.lack.Store(new("only one of the access key and the secret key is set"))
-			}
-			return keys, nil
-		case err != nil && source == &k.role:
-			lack += fmt.Sprintf("; %s: %v", roleSource(), err)
-		case err != nil && !errors.Is(err, fs.ErrNotExist):
-			lack += "; the credentials file: " + describeFileError(err)
-		}
-	}
-	k.lack.Store(&lack)
-	return credentials.Value{SignerType: credentials.SignatureAnonymous}, nil
+func (k *keyCache) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	return k.Retrieve()
 }
 
-// Retrieve implements credentials.Provider.
-func (k *keyChain) Retrieve() (credentials.Value, error) {
-	return k.RetrieveWithCredContext(&credentials.CredContext{})
-}
-
-// IsExpired implements credentials.Provider.
-func (k *keyChain) IsExpired() bool { return k.current == nil || k.current.IsExpired() }
-
-// roleSource names the service that credentials.IAM asks.
-func roleSource() string {
-	for _, variable := range []string{
-		"AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-	} {
-		if os.Getenv(variable) != "" {
-			return "the role of " + variable
-		}
-	}
-	return "the role of the instance"
-}
-
-// describeFileError formats err without the line that a syntax error quotes, which may contain a key.
-func describeFileError(err error) string {
-	if errors.As(err, new(*fs.PathError)) {
-		return err.Error()
-	}
-	reason, _, _ := strings.Cut(err.Error(), ":")
-	return reason
-}
+// IsExpired implements credentials.Provider. It makes the client call Retrieve for each request.
+func (*keyCache) IsExpired() bool { return true }

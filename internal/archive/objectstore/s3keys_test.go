@@ -1,85 +1,103 @@
 package objectstore
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"redoubt/internal/archive/s3model"
 )
 
-// roleService answers as STS, as the agent of a container and as the metadata service of an instance.
-type roleService struct{ grants atomic.Bool }
-
-func (s *roleService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch {
-	case !s.grants.Load() || strings.HasPrefix(r.URL.Path, "/base"):
-		w.WriteHeader(http.StatusTeapot)
-		fmt.Fprint(w, "<Error><Code>AccessDenied</Code><Message>teapot</Message></Error>")
-	case r.Method == http.MethodPost:
-		fmt.Fprintf(w, `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">
-			<AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>role</AccessKeyId><SecretAccessKey>%s</SecretAccessKey>
-			</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`, s3model.SecretKey)
-	case r.Method == http.MethodPut || strings.HasSuffix(r.URL.Path, "credentials/"):
-		fmt.Fprint(w, "name")
-	default:
-		fmt.Fprintf(w, `{"Code": "Success", "AccessKeyId": "role", "SecretAccessKey": %q, "Token": "token"}`,
-			s3model.SecretKey)
-	}
+// keyService grants numbered keys for an hour. During an outage it is silent for a minute, and then fails.
+type keyService struct {
+	down    atomic.Bool
+	granted atomic.Int32
 }
 
-// startWithoutKeys returns a store whose only sources of keys are a credentials file and a mock of the services for
-// roles.
-func startWithoutKeys(t *testing.T, file string) (subject, *roleService) {
-	s, _ := startModel(t, s3model.Behaviour{BasePath: "/base"})
-	for _, variable := range os.Environ() {
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") ||
-			strings.HasPrefix(name, "MINIO_") {
-			t.Setenv(name, "")
+func (s *keyService) find(context.Context) (aws.Credentials, error) {
+	if s.down.Load() {
+		time.Sleep(time.Minute)
+		return aws.Credentials{}, errors.New("outage")
+	}
+	return aws.Credentials{
+		AccessKeyID:     fmt.Sprint("key", s.granted.Add(1)),
+		SecretAccessKey: s3model.SecretKey,
+		CanExpire:       true,
+		Expires:         time.Now().Add(time.Hour),
+	}, nil
+}
+
+// openWithKeys returns a store with timeouts, and a function that checks which key signs the next request.
+func openWithKeys(t *testing.T, service *keyService) (_ subject, wantKey func(string)) {
+	model := s3model.New(s3model.Behaviour{})
+	var signed atomic.Value
+	s := openInProcess(t, anyEndpoint, func(w http.ResponseWriter, r *http.Request) {
+		signed.Store(r.Header.Get("Authorization"))
+		model.ServeHTTP(w, r)
+	})
+	s.store.(*s3Store).keys.find = service.find
+	s.store = Timed(s.store)
+	return s, func(key string) {
+		t.Helper()
+		s.create("a")
+		if !strings.Contains(fmt.Sprint(signed.Load()), "="+key+"/") {
+			t.Errorf("want %s in %s", key, signed.Load())
 		}
 	}
-	service := &roleService{}
-	mock := httptest.NewServer(service)
-	t.Cleanup(mock.Close)
-	keys := &s.store.(*s3Store).keys
-	keys.role.Endpoint = mock.URL // replaces the default address of each kind of role
-	keys.file.Filename = filepath.Join(t.TempDir(), "credentials")
-	s.want(os.WriteFile(keys.file.Filename, []byte(file), 0o600), nil)
-	return s, service
 }
 
-func TestRefusedRoleIsNamed(t *testing.T) {
-	for _, source := range []string{
-		"the instance", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-	} {
-		t.Run(source, func(t *testing.T) {
-			s, service := startWithoutKeys(t, "[default]")
-			if strings.HasPrefix(source, "AWS_") {
-				token := filepath.Join(t.TempDir(), "token")
-				s.want(os.WriteFile(token, []byte("token"), 0o600), nil)
-				t.Setenv(source, token)
-			}
-			_, listErr := first(t.Context(), Timed(s.store), "")
-			for _, err := range []error{listErr, s.put("a", "a"), s.getError("a"), s.store.Delete(t.Context(), "a")} {
-				if text := fmt.Sprint(err); !strings.Contains(text, source) || !strings.Contains(text, "teapot") {
-					t.Errorf("the error lacks the source or its reply: %v", err)
+func TestRenewalOfKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		service := &keyService{}
+		s, wantKey := openWithKeys(t, service)
+		wantKey("key1")
+		service.down.Store(true)
+		for range 11 {
+			time.Sleep(5 * time.Minute)
+			wantKey("key1")
+		}
+		service.down.Store(false)
+		time.Sleep(2 * time.Minute)
+		s.create("a") // starts the renewal
+		synctest.Wait()
+		wantKey("key2")
+		time.Sleep(2 * time.Hour)
+		wantKey("key3")
+	})
+}
+
+func TestSilentSourceOfKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		service := &keyService{}
+		service.down.Store(true)
+		s, wantKey := openWithKeys(t, service)
+		start := time.Now()
+		var callers sync.WaitGroup
+		for range 3 {
+			callers.Go(func() {
+				err := s.put("a", "a")
+				if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), errNoAnswer.Error()) {
+					t.Error(err)
 				}
-			}
-			service.grants.Store(true)
-			s.create("a")
-		})
-	}
-}
-
-func TestBadCredentialsFileIsNotQuoted(t *testing.T) {
-	s, _ := startWithoutKeys(t, "[default]\naws_secret_access_key hidden\n")
-	text := fmt.Sprint(s.put("a", "a"))
-	if !strings.Contains(text, "credentials file") || strings.Contains(text, "hidden") {
-		t.Error(text)
-	}
+			})
+		}
+		callers.Wait()
+		if waited := time.Since(start); waited != requestTimeout {
+			t.Errorf("the calls took %v", waited)
+		}
+		service.down.Store(false)
+		time.Sleep(2 * time.Minute)
+		_ = s.put("a", "a") // starts the next lookup
+		synctest.Wait()
+		wantKey("key1")
+	})
 }

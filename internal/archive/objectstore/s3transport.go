@@ -65,10 +65,14 @@ func (a *adapter) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	a.versioning.observe(reply)
-	if reply.StatusCode == http.StatusOK && r.URL.Query().Has("list-type") {
-		if err := checkPage(r, reply); err != nil {
-			return nil, err
-		}
+	switch {
+	case reply.StatusCode == http.StatusOK && r.URL.Query().Has("list-type"):
+		err = checkPage(r, reply)
+	case reply.StatusCode == http.StatusNotFound && r.Method != http.MethodHead:
+		err = checkNotFound(reply)
+	}
+	if err != nil {
+		return nil, err
 	}
 	return reply, nil
 }
