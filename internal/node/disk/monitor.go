@@ -15,6 +15,7 @@ import (
 
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
+	"redoubt/internal/system/osenv"
 	"redoubt/raftnode"
 )
 
@@ -118,15 +119,12 @@ func NewMonitor(dir string, reserve int64, usage func(dir string) (uint64, error
 		flushDue: make(chan struct{}, 1),
 		awaited:  make(chan struct{}, 1),
 	}
-	m.free.Store(unlimited)
+	m.free.Store(osenv.Unlimited)
 	m.uncompacted.Store(m.reserve) // an earlier run may have left any amount
 	m.verdict.Store(&verdict{})
 	m.update(Demand{}, func() {})
 	return m
 }
-
-// unlimited is the free space of a file system that has never been measured.
-const unlimited = 1 << 62
 
 // Run keeps the monitor up to date until ctx ends. It calls release while space is Tight, and updated with the levels
 // before and after each update.
@@ -172,7 +170,7 @@ func (m *Monitor) update(d Demand, release func()) {
 	inodes := m.inodes(m.dir)
 	m.hadInodes = m.hadInodes || inodes.Free > 0
 	if reserve := int64(inodes.Reserve()); m.hadInodes {
-		v.level = max(v.level, levelOf(int64(min(inodes.Free, unlimited)), reserve, reserve/deletionDivisor, was))
+		v.level = max(v.level, levelOf(int64(min(inodes.Free, osenv.Unlimited)), reserve, reserve/deletionDivisor, was))
 	}
 	if v.level != was {
 		m.warned.Store(false)
@@ -189,7 +187,7 @@ func (m *Monitor) measure() int64 {
 	defer m.mu.Unlock()
 	written := m.written.Load()
 	if free, err := m.usage(m.dir); err == nil {
-		m.free.Store(int64(min(free, unlimited)))
+		m.free.Store(int64(min(free, osenv.Unlimited)))
 	}
 	m.written.Add(-written)
 	return m.free.Load()
@@ -215,13 +213,8 @@ func (v *verdict) shortfall() int64 {
 	return max(withHysteresis(v.threshold)-v.room, 0)
 }
 
-// Bytes returns the free bytes as of the last measurement, or 0 if they are unknown, and the bytes to keep free.
-func (m *Monitor) Bytes() (free, reserve uint64) {
-	if measured := m.free.Load(); measured != unlimited {
-		free = uint64(measured)
-	}
-	return free, uint64(m.reserve)
-}
+// Bytes returns the free bytes as of the last measurement, and the bytes to keep free.
+func (m *Monitor) Bytes() (free, reserve uint64) { return uint64(m.free.Load()), uint64(m.reserve) }
 
 // Level returns what the last update found.
 func (m *Monitor) Level() raftnode.Space { return m.verdict.Load().level }

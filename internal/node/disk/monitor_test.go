@@ -68,6 +68,12 @@ func TestNoReserve(t *testing.T) {
 	}
 }
 
+func TestHugeVolumeReportsFreeSpace(t *testing.T) {
+	if free, _ := newVolume(7 << 60).Bytes(); free < 1<<60 {
+		t.Errorf("%d bytes are free", free)
+	}
+}
+
 func TestSnapshotGoesBeforeWrites(t *testing.T) {
 	v := newVolume(2 * reserve)
 	v.update(Demand{}, func() { t.Error("the snapshot was evicted needlessly") })

@@ -37,7 +37,7 @@ type Env struct {
 var System = &Env{
 	Process: process.System,
 	Network: network.System,
-	FS:      scheduling.CountDiskWaits(LinkingFS{FS: privateFS{vfs.Default}}),
+	FS:      scheduling.CountDiskWaits(LinkingFS{FS: privateFS{sizedFS{vfs.Default}}}),
 	Mount:   func(store objectstore.Store) objectstore.Store { return store },
 	Wall:    clock.Wall,
 	Boot:    clock.Boot,
