@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -166,7 +165,7 @@ func (s *snapshotter) create() (Position, error) {
 		if errors.Is(err, engine.ErrNoRoom) { // the state is durable, but there is no room to copy it
 			s.logSinceSnapshot.Add(-grown)
 		}
-		if errors.Is(err, syscall.ENOSPC) && durable.Index > 0 { // truncating may make room for the next attempt
+		if engine.IsFull(err) && durable.Index > 0 { // truncating may make room for the next attempt
 			err = errors.Join(err, s.truncate(durable.Index, 0))
 		}
 		return pos, err

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/failpoint"
 )
@@ -185,7 +185,7 @@ func (f *walFile) Write(p []byte) (int, error) {
 	for f.written.Load()+int64(len(p)) > f.filled && max(f.lastSync.Load(), int64(len(p))) < walFillBelow {
 		n, err := f.File.WriteAt(walZeroes[:], f.filled)
 		f.filled += int64(n)
-		if errors.Is(err, syscall.ENOSPC) {
+		if engine.IsFull(err) {
 			break // p may still fit, and may be the truncation that frees space
 		}
 		if err != nil {

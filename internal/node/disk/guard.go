@@ -1,9 +1,7 @@
 package disk
 
 import (
-	"errors"
 	"strings"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/zap"
@@ -84,7 +82,7 @@ func (f guardedFile) Write(p []byte) (int, error) {
 
 // postponeIfFull covers the space that others have taken since the last measurement.
 func postponeIfFull(err error) error {
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if engine.IsFull(err) {
 		return engine.ErrNoRoom
 	}
 	return err

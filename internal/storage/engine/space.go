@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"syscall"
 )
@@ -9,6 +10,9 @@ import (
 // write errors, it leaves the engine usable. A flush never returns it, so a checkpoint that does has made the state
 // durable.
 var ErrNoRoom = fmt.Errorf("postponed: %w", syscall.ENOSPC)
+
+// IsFull reports whether an error is due to a full disk or an exhausted quota.
+func IsFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
 // TableOverhead is what a table takes on disk besides its rows: the metadata, and the unused part of its last block.
 const TableOverhead = 4 << 10
