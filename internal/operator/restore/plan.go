@@ -186,6 +186,10 @@ func (p *planner) resolve(ctx context.Context) ([]row, error) {
 	}
 	var all [][]option
 	for _, sh := range p.shards {
+		if sh.isSilent() {
+			p.notes = append(p.notes, sh.describeSilence())
+			continue
+		}
 		options, needsChoice := p.options(ctx, sh)
 		if needsChoice && len(options) == 0 {
 			p.notes = append(p.notes, fmt.Sprintf("No usable copy%s was found. Start any members that were not seen, "+
@@ -199,6 +203,15 @@ func (p *planner) resolve(ctx context.Context) ([]row, error) {
 		return nil, errors.New("there is nothing to choose from")
 	}
 	return p.combine(all), nil
+}
+
+func (sh *shardScene) describeSilence() string {
+	text := fmt.Sprintf("No node of shard %d answers, so no choice covers it. Start %s, even on empty directories, "+
+		"and run the plan again.", sh.id, cmp.Or(strings.Join(slices.Sorted(maps.Keys(sh.unseen)), ", "), "its nodes"))
+	if len(sh.listed) == 0 && sh.archive.Store != nil {
+		text += fmt.Sprintf(" If it had left the cluster by the time to restore, move %v away.", sh.archive.Store)
+	}
+	return text
 }
 
 func (sh *shardScene) isDown() bool { return !slices.ContainsFunc(sh.members, member.serves) }
@@ -431,6 +444,9 @@ func (p *planner) rewind(ctx context.Context) ([]row, error) {
 	if p.archiveFault != "" || len(p.archives) == 0 {
 		return nil, fmt.Errorf("--at needs the archive: %s", cmp.Or(p.archiveFault, "the nodes have none"))
 	}
+	if err := p.checkAllShardsAnswer(); err != nil {
+		return nil, err
+	}
 	isDone := func(sh *shardScene) bool {
 		return slices.ContainsFunc(sh.members, func(m member) bool {
 			return m.State == inquiry.Member && m.Parent.RestoredTo == p.at.UnixMilli()
@@ -458,6 +474,21 @@ func (p *planner) rewind(ctx context.Context) ([]row, error) {
 		all = append(all, options)
 	}
 	return p.combine(all), nil
+}
+
+// checkAllShardsAnswer returns an error if a shard that existed at p.at has no node that could rebuild it. The others
+// would return to a time at which it held slots, and wait for it.
+func (p *planner) checkAllShardsAnswer() (err error) {
+	hasLaterWrites := func(line archive.Outline) bool { return line.LastWrite.After(p.at) }
+	for _, sh := range slices.Concat(p.shards, p.former) {
+		hadLeft := slices.Contains(p.former, sh) && !slices.ContainsFunc(sh.archive.Lines, hasLaterWrites)
+		if !sh.isSilent() || sh.isYoungerThan(p.at) || hadLeft {
+			continue
+		}
+		p.notes = append(p.notes, sh.describeSilence())
+		err = errors.New("--at rewinds all shards together, so each needs a node that answers")
+	}
+	return err
 }
 
 func (sh *shardScene) isYoungerThan(t time.Time) bool {
@@ -524,9 +555,10 @@ func (s *scene) shardOfCluster(cluster uint64) uint32 {
 	return 0
 }
 
-// contactShard returns the shard of the node that the operator has named, or else the first.
+// contactShard returns the shard of the node that the operator has named, or else the first that answers.
 func (s *scene) contactShard() *shardScene {
-	return s.shards[max(0, slices.IndexFunc(s.shards, func(sh *shardScene) bool {
+	answering := slices.DeleteFunc(slices.Clone(s.shards), (*shardScene).isSilent)
+	return answering[max(0, slices.IndexFunc(answering, func(sh *shardScene) bool {
 		return slices.ContainsFunc(sh.members, func(m member) bool { return m.RaftAddr == s.contact })
 	}))]
 }

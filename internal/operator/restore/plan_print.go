@@ -79,7 +79,7 @@ func (s *scene) printCopies(out io.Writer, sh *shardScene) {
 	for _, addr := range slices.Sorted(maps.Keys(sh.unseen)) {
 		printLine(out, "Not seen: %s, which may hold more (%s).", addr, sh.unseen[addr])
 	}
-	if s.archiveFault != "" && !sh.members[0].isCopy() { // no choice for a copy reads the archive
+	if s.archiveFault != "" && !sh.isCopy() { // no choice for a copy reads the archive
 		printLine(out, "Not seen: the archive, which may hold more (%s).", s.archiveFault)
 	}
 	if sh.foreign.Store != nil {
@@ -90,7 +90,7 @@ func (s *scene) printCopies(out io.Writer, sh *shardScene) {
 		printLine(out, "The archive %v belongs to the installation %q.", sh.foreign.Store, owner)
 		printLine(out, "A separate cluster needs an empty --archive. To restore the original, use its --installation.")
 	}
-	if sh.hasUnseenMajority() && !sh.members[0].isCopy() {
+	if !sh.isSilent() && sh.hasUnseenMajority() && !sh.isCopy() {
 		fmt.Fprintln(out, "WARNING: the members that were not seen form a majority, and may still be serving. If they "+
 			"can return\nwith their data, wait for them. Otherwise make sure that they stay down.")
 	}

@@ -52,17 +52,21 @@ type scene struct {
 	// archiveFault says why the archive was not read, or is "".
 	archiveFault string
 	archives     []lineage.Archive
+	// former are the shards that have an archive, but neither a node that answers nor a place in the shard map.
+	former []*shardScene
 	archiveAt    string // according to the nodes
 }
 
 // shardScene holds the copies of one Raft group.
 type shardScene struct {
 	id      uint32 // 0 if unknown
-	members []member
+	members []member          // empty if no node of the shard answers
 	unseen  map[string]string // the reason, by Raft address
 	archive lineage.Archive   // zero if there is none
 	// foreign is set instead of archive if that belongs to another installation.
 	foreign lineage.Archive
+	// listed holds the Raft addresses that the shard maps of the running nodes have for the shard.
+	listed []string
 	// renamedFrom is the former name of the installation, if the operator has confirmed a new one.
 	renamedFrom string
 }
@@ -315,11 +319,54 @@ func (s *surveyor) group() {
 			s.archiveFault = fmt.Sprintf("pass --archive %s, as the nodes do", m.ArchiveAt)
 		}
 	}
+	s.addSilentShards()
 	slices.SortStableFunc(s.shards, func(a, b *shardScene) int { return cmp.Compare(a.id, b.id) })
-	for _, sh := range s.shards {
+	for _, sh := range slices.Concat(s.shards, s.former) {
 		s.complete(sh)
 	}
 }
+
+// addSilentShards adds the shards of which no node answers. A removed shard keeps its archive, so archives stand for
+// present shards only if no node knows the map.
+func (s *surveyor) addSilentShards() {
+	find := func(id uint32) int {
+		return slices.IndexFunc(s.shards, func(sh *shardScene) bool { return sh.id == id })
+	}
+	for _, m := range s.members {
+		for id, addrs := range m.Shards {
+			if find(id) < 0 {
+				s.shards = append(s.shards, &shardScene{id: id, unseen: map[string]string{}})
+			}
+			sh := s.shards[find(id)]
+			sh.listed = append(sh.listed, addrs...)
+		}
+	}
+	hasMap := slices.ContainsFunc(slices.Collect(maps.Values(s.members)), s.knowsAllShards)
+	for _, a := range s.archives {
+		sh := &shardScene{id: a.Shard, unseen: map[string]string{}}
+		switch {
+		case find(a.Shard) >= 0, a.CheckOwner(s.installation, "") != nil:
+		case hasMap:
+			s.former = append(s.former, sh)
+		default:
+			s.shards = append(s.shards, sh)
+		}
+	}
+}
+
+// knowsAllShards reports whether a node can tell which of the archived shards still exist. A home shard that serves
+// without a map is the only one.
+func (s *scene) knowsAllShards(m member) bool {
+	isArchived := slices.ContainsFunc(s.archives, func(a lineage.Archive) bool { return a.Has(m.data.Cluster) })
+	isServingHome := m.serves() && m.Shard == uint32(shard.Home)
+	return isArchived && (m.Shards != nil || isServingHome)
+}
+
+// isSilent reports whether no node of the shard answers.
+func (sh *shardScene) isSilent() bool { return len(sh.members) == 0 }
+
+// isCopy reports whether the shard's directories have run under another installation name.
+func (sh *shardScene) isCopy() bool { return !sh.isSilent() && sh.members[0].isCopy() }
 
 // shardOf returns the number of a member's shard, or 0. A node that is not running does not know it.
 func (s *surveyor) shardOf(m member) uint32 {
@@ -368,6 +415,9 @@ func (s *surveyor) complete(sh *shardScene) {
 		}
 	}
 	expected := sh.archive.Lines.Heads().Members()
+	if sh.isSilent() {
+		expected = append(expected, sh.listed...)
+	}
 	for _, m := range sh.members {
 		if !m.isCopy() {
 			expected = append(expected, m.peers()...)
