@@ -104,7 +104,7 @@ func (r *recoverer) fail(err error) error {
 	r.failure = fmt.Errorf("the new cluster cannot be built: %w. %s", oneline.Error(err), history.PlanAdvice)
 	if damaged, ok := errors.AsType[*archive.LastGoodError](err); ok && !damaged.Good.Time.IsZero() {
 		r.failure = fmt.Errorf("the new cluster cannot be built: %w. Run `redoubt recover --plan --at %s` for the "+
-			"last good state", oneline.Error(damaged.Err), history.FormatTime(damaged.Good.Time.UnixMilli()))
+			"last good state", oneline.Error(damaged.Err), history.FormatAt(damaged.Good.Time))
 	}
 	r.isReady = false
 	r.backoff.Fail(r.clock(), recheckMin, recheckMax)

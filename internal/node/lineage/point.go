@@ -132,7 +132,7 @@ func (a Archive) checkKeys(ctx context.Context, keys Keys, line archive.ClusterI
 // inTimes rewords an error for an operator who selects restore points by time.
 func inTimes(err error) error {
 	if gap, ok := errors.AsType[*archive.LastGoodError](err); ok && !gap.Good.Time.IsZero() {
-		return fmt.Errorf("%w. The last good time is %s", gap.Err, history.FormatTime(gap.Good.Time.UnixMilli()))
+		return fmt.Errorf("%w. The last good state is that of --at %s", gap.Err, history.FormatAt(gap.Good.Time))
 	}
 	return err
 }

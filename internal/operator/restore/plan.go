@@ -24,7 +24,7 @@ import (
 
 // PlanOptions ask for a state other than the latest ones.
 type PlanOptions struct {
-	At   time.Time // a restore point in the archive, or zero
+	At   time.Time // the archive is restored to just before this time; or zero
 	From string    // a backup, or ""
 }
 
@@ -49,7 +49,6 @@ func Plan(ctx context.Context, site Site, o PlanOptions) error {
 	}
 	p := &planner{
 		scene:   found,
-		at:      o.At,
 		expires: history.ExpiryOf(now),
 		keys:    lineage.Keys{Identities: identities, Encrypts: len(cfg.ArchiveRecipients) > 0},
 	}
@@ -58,6 +57,7 @@ func Plan(ctx context.Context, site Site, o PlanOptions) error {
 	case o.From != "":
 		rows, err = p.fromBackup(ctx, o.From, objectstore.S3Options{Endpoint: cfg.S3Endpoint, Region: cfg.S3Region})
 	case !o.At.IsZero():
+		p.at = history.JustBefore(o.At)
 		rows, err = p.rewind(ctx)
 	default:
 		rows, err = p.resolve(ctx)
@@ -74,7 +74,7 @@ func Plan(ctx context.Context, site Site, o PlanOptions) error {
 // row of the plan, whose token is a history.Choice.
 type planner struct {
 	*scene
-	at      time.Time // PlanOptions.At
+	at      time.Time // the last millisecond whose writes PlanOptions.At keeps, or zero
 	expires int64     // when the tokens expire, in Unix milliseconds
 	keys    lineage.Keys
 	notes   []string // about copies that cannot be chosen
@@ -468,8 +468,8 @@ func (p *planner) rewind(ctx context.Context) ([]row, error) {
 		}
 		options := p.timelines(ctx, sh)
 		if len(options) == 0 {
-			return nil, fmt.Errorf("the archive%s cannot be restored to %s", p.ofShard(sh),
-				history.FormatTime(p.at.UnixMilli()))
+			return nil, fmt.Errorf("the archive%s cannot be restored to just before %s", p.ofShard(sh),
+				history.FormatAt(p.at))
 		}
 		all = append(all, options)
 	}
