@@ -33,6 +33,10 @@ func NewWaiting(cfg Config, startup command.Desk) (*Server, error) {
 // WaitsFor returns what the node waits for, or "" if the server is not from NewWaiting.
 func (s *Server) WaitsFor() string { return s.state.waitsFor() }
 
+// ConfiguredLogins returns the password and the users that the server offers to its engine. Like NewWaiting, it is for
+// the redoubt binary.
+func (s *Server) ConfiguredLogins() map[string]string { return s.users.StartupValues() }
+
 func (n *nodeState) isWaiting() bool { return n.startup != nil }
 
 func (n *nodeState) waitsFor() string {

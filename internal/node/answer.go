@@ -34,6 +34,7 @@ func (c *Config) answer(state inquiry.State) inquiry.Answer {
 // answerInquiries starts answering inquiries on the peer port, even while the node is loading.
 func (n *Node) answerInquiries() {
 	if tcp, ok := n.peers.(*transport.TCP); ok {
+		tcp.SetResponder(n.responder().OnRaftPort)
 		tcp.SetReception(func() ([]byte, error) { return n.answer().Encode() }, nil)
 	}
 }

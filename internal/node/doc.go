@@ -11,6 +11,7 @@
 //	assemble.go            constructs and connects the components
 //	tasks.go               the list of background tasks
 //	start*.go, rival.go    the startup protocol: see starter
+//	question.go            responds to the questions of a recovery plan
 //	healing.go             self-healing: see damageMarker
 //	halt.go                counts the lost commands for the halt message
 //	versions.go            raises the cluster version, and holds requests that depend on it
@@ -37,6 +38,7 @@
 //	inquiry      queries other nodes during startup
 //	join         the join handshake
 //	lineage      finds and restores earlier clusters in the archive
+//	logins       keeps a rewind from reviving revoked logins
 //	quarantine   keeps a restored cluster from serving until it is replicated
 //	rollover     completes secret rotation and the switch to TLS
 //	backup       creates and reads backups

@@ -21,6 +21,7 @@ import (
 	"redoubt/internal/node/catchup"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/disk"
+	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/lane"
 	"redoubt/internal/node/oneline"
@@ -223,6 +224,9 @@ func (n *Node) AwaitVersions(ctx context.Context) error {
 // Raft executes a subcommand of RAFT. args[0] is RAFT itself.
 func (n *Node) Raft(ctx context.Context, args [][]byte) resp.Reply {
 	if strings.EqualFold(string(args[1]), "JOIN") && join.IsInquiry(args[2:]) {
+		if inquiry.HasQuestion(args[2:]) {
+			return n.responder().Reply(ctx, n.joinGate, args[2:])
+		}
 		return n.answer().Reply(n.joinGate, args[2:])
 	}
 	if string(args[1]) == command.CheckLogin {

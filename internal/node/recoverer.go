@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/lineage"
+	"redoubt/internal/node/logins"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/system/await"
@@ -47,7 +48,8 @@ const recheckMin, recheckMax = time.Second, time.Minute
 //     reach, including the archive, is dispensable. It then publishes that it is ready, and waits for the builders of
 //     the other shards.
 //  3. Build. It creates the new cluster in a subdirectory, with places for the other initial members, and repeats
-//     step 2. One write of NODE commits the result, which records the consent.
+//     step 2. An earlier state gets the newest logins (see package logins). One write of NODE commits the result, which
+//     records the consent.
 //  4. Join. The other nodes find the new cluster, compare it with their own copies (start.Facts.follow) and take their
 //     places. Package quarantine keeps it from serving until a majority has.
 //
@@ -66,7 +68,10 @@ type recoverer struct {
 	survey    *survey
 	agent     *inquiry.Agent
 	ownCopy   func() history.Copy
+	ownLogins func() *logins.Set
 	clock     func() time.Duration
+	// configuredLogins returns the startup.Values of the node's password and ACL file. It may be nil.
+	configuredLogins func() (map[string]string, error)
 
 	backoff  await.Backoff
 	failure  error // reported until the backoff ends
@@ -205,12 +210,17 @@ func (r *recoverer) readArchive(ctx context.Context) (none lineage.Archive, _ er
 		return none, fmt.Errorf("the archive cannot be read: %w. If it is lost, run `redoubt recover --plan` again",
 			oneline.Error(err))
 	}
+	return r.ownArchive(), nil
+}
+
+// ownArchive returns the result of the last readArchive.
+func (r *recoverer) ownArchive() (none lineage.Archive) {
 	for _, a := range r.archives {
 		if a.Shard == r.step.Shard && a.CheckOwner(r.cfg.Installation, r.step.Consent.RenamedFrom) == nil {
-			return a, nil
+			return a
 		}
 	}
-	return none, nil
+	return none
 }
 
 func (r *recoverer) describeSource(ctx context.Context, own lineage.Archive) (keep history.Copy, err error) {
@@ -219,25 +229,13 @@ func (r *recoverer) describeSource(ctx context.Context, own lineage.Archive) (ke
 	case history.FromArchive:
 		return own.Describe(ctx, source)
 	case history.FromBackup:
-		err = r.readBackup(ctx, func(from *backup.Reader) (err error) {
-			keep, _, err = backup.Describe(from)
-			return err
-		})
-		if err == nil && (keep.Cluster != source.Cluster || keep.Durable != source.Index) {
-			err = fmt.Errorf("%s is another backup than in the plan", source.Location)
-		}
-		return keep, err
+		return r.cfg.describeBackup(ctx, source)
 	}
 	keep = r.ownCopy()
 	if !source.IsIn(keep) {
 		err = errors.New(cmp.Or(keep.Defect, "this data directory has changed since the plan"))
 	}
 	return keep, err
-}
-
-func (r *recoverer) readBackup(ctx context.Context, read func(*backup.Reader) error) error {
-	s3 := objectstore.S3Options{Endpoint: r.cfg.S3Endpoint, Region: r.cfg.S3Region}
-	return backup.ReadAt(ctx, r.step.Source.Location, s3, r.keys.Identities, read)
 }
 
 // awaitShards returns an error until the builders of the other shards are ready or done. A shard that went ahead would
@@ -288,13 +286,12 @@ func (r *recoverer) build(ctx context.Context, keep history.Copy) error {
 
 func (r *recoverer) buildOptions(root string) recovery.Options {
 	opts := r.opts
-	kind := r.step.Source.Kind
 	opts.Root = root
 	opts.NodeID = r.nodeID
 	opts.Cluster = nil
 	opts.KeepTTL = false
 	// A cluster built from a directory does not wait for the object store, which may have failed with the majority.
-	needsBase := (kind == history.FromArchive || kind == history.FromBackup) && !r.step.ArchiveUnseen
+	needsBase := r.step.Source.IsEarlierState() && !r.step.ArchiveUnseen
 	opts.Quarantine = &datadir.Quarantine{Base: needsBase}
 	return opts
 }
@@ -305,7 +302,7 @@ func (r *recoverer) fill(ctx context.Context, opts recovery.Options, old *datadi
 	case history.FromArchive:
 		return lineage.RestoreStep(ctx, opts, r.keys, r.archives, r.choice, r.step)
 	case history.FromBackup:
-		return r.readBackup(ctx, func(from *backup.Reader) error {
+		return r.cfg.readBackup(ctx, r.step.Source.Location, func(from *backup.Reader) error {
 			_, _, err := recovery.Restore(opts, from)
 			return err
 		})

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -155,7 +156,8 @@ type starter struct {
 	recovery       *history.Step // nil unless the node takes part in the choice
 	recoverer      *recoverer    // likewise
 	described      recovery.Description
-	describedDir   *start.Directory // the state of the directory when it was described
+	describedDir   *start.Directory                // the state of the directory when it was described
+	logins         atomic.Pointer[recovery.Logins] // of the described directory; the agent reads it
 	sawSuccessor   bool
 	successorBegan int64 // see start.Facts
 	freeBytes      uint64
@@ -263,6 +265,7 @@ func (s *starter) describeDirectory() (err error) {
 	}
 	s.described, err = recovery.Describe(s.offline, s.found, s.recovery != nil || s.mayBeReplaced())
 	s.describedDir = &dir
+	s.readLogins()
 	return err
 }
 
@@ -316,6 +319,7 @@ func (s *starter) openAgent(peers *transport.TCP) (err error) {
 		return err
 	}
 	s.agent = inquiry.NewAgent(peers, s.cfg.Secrets, s.answer())
+	s.agent.SetResponder(s.newResponder())
 	if s.cfg.Starting != nil {
 		s.cfg.Starting(s.agent)
 	}

@@ -10,7 +10,10 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/cluster/history"
+	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/logins"
 	"redoubt/internal/node/oneline"
+	"redoubt/internal/node/recovery"
 	"redoubt/internal/storage/damage"
 	"redoubt/internal/system/clock"
 )
@@ -85,7 +88,37 @@ func (s *starter) newRecoverer() *recoverer {
 		survey:    s.survey,
 		agent:     s.agent,
 		ownCopy:   s.ownCopy,
+		ownLogins: s.newestLogins,
 		clock:     clock.Steady(),
+	}
+}
+
+// readLogins reads what the directory knows about logins, if it could be described and a rewind may ask for that.
+func (s *starter) readLogins() {
+	isRewind := s.recovery != nil && s.recovery.Source.IsEarlierState()
+	var found recovery.Logins
+	if s.described.Copy.Last != 0 {
+		var err error
+		if found, err = recovery.ReadLogins(s.offline, isRewind); err != nil && isRewind {
+			s.cfg.Logger.Warn("the newest logins of this node cannot be read", zap.Error(oneline.Error(err)))
+		}
+	}
+	s.logins.Store(&found)
+}
+
+func (s *starter) newestLogins() *logins.Set { return s.logins.Load().Newest }
+
+// newResponder returns what responds to questions while the node waits.
+func (s *starter) newResponder() inquiry.Responder {
+	s.logins.Store(new(recovery.Logins))
+	cfg := s.cfg // the startup loop changes its own
+	return inquiry.Responder{
+		CheckSource: cfg.checkSource,
+		Logins:      s.newestLogins,
+		Changes: func(uint64) (logins.Changes, uint64) {
+			found := s.logins.Load()
+			return found.Changes, found.First
+		},
 	}
 }
 

@@ -42,6 +42,8 @@ type opening struct {
 	Review   bool   `json:",omitempty"` // with Inquiry: see Review
 	// Heartbeats offers to exchange heartbeats on a relay stream. They are used if the greeting agrees.
 	Heartbeats bool `json:",omitempty"`
+	// Question may accompany Inquiry: see TCP.Question.
+	Question []byte `json:",omitempty"`
 
 	offer *wire.Secrets // the secret that the opener proves, or nil
 }
@@ -75,6 +77,9 @@ func (t *TCP) acceptHandshake(s *stream) (first opening, err error) {
 		err = t.register(s)
 	}
 	first.Hello.completeListen(s.socket.RemoteAddr())
+	if respond := t.responder.Load(); err == nil && first.Ask && first.Question != nil && respond != nil {
+		return first, t.answerQuestion(s, *respond, first.Question)
+	}
 	if r := t.reception.Load(); err == nil && first.Ask && first.Inquiry && !first.Review && r != nil {
 		return first, t.answerInquiry(s, r)
 	}

@@ -58,6 +58,7 @@ type TCP struct {
 
 	accepting   sync.Once
 	reception   atomic.Pointer[reception]
+	responder   atomic.Pointer[Responder]
 	takeRelayed atomic.Pointer[TakeRelayed]
 	serveGuest  atomic.Pointer[func(*Guest)]
 	relays      relays

@@ -75,6 +75,9 @@ type Reader struct {
 	Bytes int64 // as stored
 }
 
+// ErrEncrypted means that ReadAt lacks the key of a backup.
+var ErrEncrypted = errors.New("the backup is encrypted: give its private key with Config.RestoreIdentities")
+
 // ReadAt passes the backup in a file or an S3 object to read.
 func ReadAt(
 	ctx context.Context, name string, s3 objectstore.S3Options, keys archive.Identities, read func(*Reader) error,
@@ -86,7 +89,7 @@ func ReadAt(
 	defer file.Close()
 	plain, err := keys.Decrypt(file)
 	if errors.Is(err, archive.ErrIdentity) {
-		return errors.New("the backup is encrypted: give its private key with Config.RestoreIdentities")
+		return ErrEncrypted
 	} else if err != nil {
 		return err
 	}

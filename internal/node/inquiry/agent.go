@@ -1,10 +1,12 @@
 package inquiry
 
 import (
+	"context"
 	"crypto/rand"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/internal/node/join"
@@ -31,6 +33,7 @@ type Agent struct {
 	hasSecret bool
 	names     dial.Dialer
 	clock     func() time.Duration
+	responder atomic.Pointer[Responder]
 
 	mu      sync.Mutex
 	answer  Answer
@@ -72,6 +75,12 @@ func (d *Agent) Set(a Answer) {
 	d.answer = a
 }
 
+// SetResponder makes the node respond to questions.
+func (d *Agent) SetResponder(r Responder) {
+	d.responder.Store(&r)
+	d.peers.SetResponder(r.OnRaftPort)
+}
+
 // Answer returns the answer of this node.
 func (d *Agent) Answer() Answer {
 	d.mu.Lock()
@@ -91,6 +100,9 @@ func (d *Agent) Raft(args [][]byte) (reply resp.Reply, ok bool) {
 	case sub == "CHALLENGE" && len(args) == 3:
 		return d.gate.Challenge(args[2]), true
 	case sub == "JOIN" && join.IsInquiry(args[2:]):
+		if r := d.responder.Load(); r != nil && HasQuestion(args[2:]) {
+			return r.Reply(context.Background(), d.gate, args[2:]), true
+		}
 		return d.Answer().Reply(d.gate, args[2:]), true
 	}
 	return reply, false

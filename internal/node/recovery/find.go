@@ -57,15 +57,31 @@ func Find(
 		found:   found,
 	}
 	f.known = len(f.words) == 0 || table.Find(f.words) != nil
-	next, last := h.End()+1, h.End()
-	if i := slices.IndexFunc(h.Segments,
-		func(s archive.Segment) bool { return s.Latest >= q.Since.UnixMilli() }); i >= 0 {
-		// A gap before this segment may hide entries of the period.
-		next = h.Segments[i].First
-		if i > 0 {
-			next = min(next, h.Segments[i-1].Last+1)
-		}
+	err = scanLog(ctx, h, FirstSince(h, q.Since), report, f.search)
+	if isComplete := err == nil || archive.IsLoss(err); isComplete && !f.known {
+		return errors.Join(err, fmt.Errorf("there is no command %q", q.Command))
 	}
+	return err
+}
+
+// FirstSince returns an index before which a timeline has no entry from the given time on.
+func FirstSince(h *archive.History, since time.Time) uint64 {
+	i := slices.IndexFunc(h.Segments, func(s archive.Segment) bool { return s.Latest >= since.UnixMilli() })
+	switch {
+	case i < 0:
+		return h.End() + 1
+	case i == 0:
+		return h.Segments[0].First
+	}
+	return min(h.Segments[i].First, h.Segments[i-1].Last+1) // a gap may hide entries of the period
+}
+
+// scanLog calls visit for each entry from next on, until it returns errEnough. It skips missing or damaged entries and
+// lists them in its error. report may be nil.
+func scanLog(
+	ctx context.Context, h *archive.History, next uint64, report func(done, total int64), visit func(*pb.Entry) error,
+) error {
+	last := h.End()
 	p := progress{report: report, total: h.LogBytes(next, last)}
 	var faults []error
 	for next <= last {
@@ -84,7 +100,7 @@ func Find(
 				break
 			}
 			for i := 0; i < len(chunk.Entries) && err == nil; i++ {
-				err = f.search(chunk.Entries[i])
+				err = visit(chunk.Entries[i])
 				next++
 			}
 			if errors.Is(err, errEnough) {
@@ -94,9 +110,6 @@ func Find(
 			}
 			p.add(chunk.Bytes)
 		}
-	}
-	if !f.known {
-		faults = append(faults, fmt.Errorf("there is no command %q", q.Command))
 	}
 	return errors.Join(faults...)
 }

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"fmt"
 
 	"redoubt/fsm"
@@ -17,33 +18,38 @@ import (
 // entry that fails. The index is 0 if none fails. It calls begin before each entry, because an entry may also kill the
 // process, for example by exhausting its memory.
 func (s *Survivor) FirstFailing(begin func(index uint64)) (index uint64, why, err error) {
-	defer func() { err = oneline.Error(err) }()
+	err = s.onScratchState(func(m *fsm.Machine) error {
+		one := &oneByOne{Replica: replica.Wrap(s.dir, m), begin: begin}
+		err := raftnode.Replay(s.log, one)
+		if one.failed == nil {
+			return err
+		}
+		index = one.index
+		why = one.failed
+		return nil
+	})
+	return index, why, oneline.Error(err)
+}
+
+// onScratchState passes a temporary copy of the state to use.
+func (s *Survivor) onScratchState(use func(*fsm.Machine) error) error {
 	if err := s.dir.PruneStates(s.state); err != nil { // left by an earlier attempt
-		return 0, nil, err
+		return err
 	}
 	name, err := datadir.NextState(s.state)
 	if err == nil {
 		err = s.copyState(s.dir.Path(name))
 	}
 	if err != nil {
-		return 0, nil, err
+		return err
 	}
 	m, err := openState(s.dir, name, s.opts.Commands)
 	if err != nil {
-		return 0, nil, err
+		return err
 	}
-	one := &oneByOne{Replica: replica.Wrap(s.dir, m), begin: begin}
-	err = raftnode.Replay(s.log, one)
-	if one.failed != nil {
-		index = one.index
-		why = one.failed
-		err = nil
-	}
+	err = use(m)
 	_ = m.Close() // after a failed entry this returns its error again
-	if pruned := s.dir.PruneStates(s.state); err == nil {
-		err = pruned
-	}
-	return index, why, err
+	return cmp.Or(err, s.dir.PruneStates(s.state))
 }
 
 // oneByOne is a replica that applies one entry at a time.

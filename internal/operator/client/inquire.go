@@ -50,3 +50,8 @@ func (q Inquirer) AskClientPorts(ctx context.Context, addrs []string) []inquiry.
 func (q Inquirer) AskPeerPorts(ctx context.Context, addrs []string) []inquiry.Answer {
 	return q.agent.Ask(ctx, inquiry.Round{Raft: addrs})
 }
+
+// Question asks the node that has given an answer, at the same port.
+func (q Inquirer) Question(ctx context.Context, of inquiry.Answer, what inquiry.Question) (inquiry.Response, error) {
+	return q.agent.Question(ctx, of, q.login, what)
+}

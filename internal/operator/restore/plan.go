@@ -49,6 +49,7 @@ func Plan(ctx context.Context, site Site, o PlanOptions) error {
 	}
 	p := &planner{
 		scene:   found,
+		site:    site,
 		expires: history.ExpiryOf(now),
 		keys:    lineage.Keys{Identities: identities, Encrypts: len(cfg.ArchiveRecipients) > 0},
 	}
@@ -74,6 +75,7 @@ func Plan(ctx context.Context, site Site, o PlanOptions) error {
 // row of the plan, whose token is a history.Choice.
 type planner struct {
 	*scene
+	site    Site
 	at      time.Time // the last millisecond whose writes PlanOptions.At keeps, or zero
 	expires int64     // when the tokens expire, in Unix milliseconds
 	keys    lineage.Keys
@@ -95,6 +97,7 @@ type option struct {
 	keep   history.Copy
 	step   history.Step
 	losses []loss
+	notes  []string  // follow the losses, one on each line
 	until  time.Time // for a source in the archive: see lineage.Point
 	bytes  int64     // the size of the source, or 0 if unknown
 }
@@ -214,7 +217,9 @@ func (sh *shardScene) describeSilence() string {
 	return text
 }
 
-func (sh *shardScene) isDown() bool { return !slices.ContainsFunc(sh.members, member.serves) }
+func (sh *shardScene) serves() bool { return slices.ContainsFunc(sh.members, member.serves) }
+
+func (sh *shardScene) isDown() bool { return !sh.serves() }
 
 // hasForeignArchive reports whether the configured archive belongs to another installation, which must keep it.
 func (sh *shardScene) hasForeignArchive() bool { return sh.foreign.Store != nil }
@@ -421,19 +426,23 @@ func (p *planner) timelines(ctx context.Context, sh *shardScene) (options []opti
 		if err == nil {
 			keep, err = sh.archive.Describe(ctx, point.Source)
 		}
+		if err == nil && slices.ContainsFunc(options, func(o option) bool { return o.step.Source == point.Source }) {
+			continue
+		}
+		o := p.newOption(sh, shortName(keep), keep, point.Source)
+		if err == nil {
+			err = p.checkBuilder(ctx, &o, builder)
+		}
 		if err != nil {
 			p.notes = append(p.notes, fmt.Sprintf("Timeline %v%s cannot be restored: %v", head.Cluster, p.ofShard(sh),
 				oneline.Error(err)))
 			continue
 		}
-		if slices.ContainsFunc(options, func(o option) bool { return o.step.Source == point.Source }) {
-			continue
-		}
-		o := p.newOption(sh, shortName(keep), keep, point.Source)
 		o.step.Builder = builder.RaftAddr
 		o.until = point.Until
 		o.bytes = point.Bytes
 		p.replace(&o, sh.members, sh.heads())
+		p.describeLogins(ctx, &o)
 		options = append(options, o)
 	}
 	return options
@@ -538,9 +547,14 @@ func (p *planner) fromBackup(ctx context.Context, name string, s3 objectstore.S3
 		Index:    keep.Durable,
 		Location: name,
 	})
-	o.step.Builder = cmp.Or(p.contact, sh.members[0].RaftAddr)
+	builder := sh.members[max(0, slices.IndexFunc(sh.members, func(m member) bool { return m.RaftAddr == p.contact }))]
+	if err := p.checkBuilder(ctx, &o, builder); err != nil {
+		return nil, fmt.Errorf("--from: %w", err)
+	}
+	o.step.Builder = builder.RaftAddr
 	o.bytes = bytes
 	p.replace(&o, sh.members, sh.heads())
+	p.describeLogins(ctx, &o)
 	return []row{{options: []option{o}}}, nil
 }
 

@@ -190,9 +190,7 @@ func (p *planner) describeOption(o option) []string {
 	if o.step.Consent.Separate && o.shard.foreign.Store != nil {
 		lines = append(lines, "Also change --archive to an empty one, or nothing is archived.")
 	}
-	if o.step.Source.Kind == history.FromBackup {
-		lines = append(lines, fmt.Sprintf("The node at %s must be able to read that file.", o.step.Builder))
-	}
+	lines = append(lines, o.notes...)
 	for _, m := range o.shard.members {
 		if m.FreeBytes != 0 && m.FreeBytes < uint64(o.bytes) {
 			lines = append(lines, fmt.Sprintf("WARNING: %s has %s free, and needs at least %s beside its old data.",

@@ -53,13 +53,13 @@ type scene struct {
 	archiveFault string
 	archives     []lineage.Archive
 	// former are the shards that have an archive, but neither a node that answers nor a place in the shard map.
-	former []*shardScene
-	archiveAt    string // according to the nodes
+	former    []*shardScene
+	archiveAt string // according to the nodes
 }
 
 // shardScene holds the copies of one Raft group.
 type shardScene struct {
-	id      uint32 // 0 if unknown
+	id      uint32            // 0 if unknown
 	members []member          // empty if no node of the shard answers
 	unseen  map[string]string // the reason, by Raft address
 	archive lineage.Archive   // zero if there is none

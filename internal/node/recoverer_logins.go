@@ -1,0 +1,163 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/cluster/history"
+	"redoubt/internal/cluster/startup"
+	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/logins"
+	"redoubt/internal/node/oneline"
+	"redoubt/internal/node/recovery"
+	"redoubt/internal/shard"
+)
+
+// laterLogins is what the copies that continue a source know about logins: see package logins.
+type laterLogins struct {
+	isKnown bool        // some copy continues the source, or it is the archive
+	newest  *logins.Set // nil unless isKnown, or if they are those of the source
+	holder  history.Holder
+}
+
+// add keeps the newest set. The time of a copy would not do: one that was reverted has later writes and earlier users.
+func (l *laterLogins) add(set *logins.Set, holder history.Holder) {
+	l.isKnown = true
+	if set != nil && (l.newest == nil || set.Version >= l.newest.Version) {
+		l.newest = set
+		l.holder = holder
+	}
+}
+
+// loginCalls returns the function that decides on the logins of a state that is restored from keep.
+func (r *recoverer) loginCalls(
+	ctx context.Context, opts recovery.Options, keep history.Copy,
+) (func(*fsm.Machine) ([]fsm.Call, error), error) {
+	later, err := r.findLaterLogins(ctx, opts, keep)
+	return func(m *fsm.Machine) ([]fsm.Call, error) {
+		own, err := logins.Of(m)
+		if err != nil {
+			return nil, err
+		}
+		record, _ := shard.Decode(m.Ownership()) // Of has decoded it
+		switch {
+		case later.newest != nil && later.newest.Version >= own.Version:
+		case later.isKnown, record != nil && record.Self != shard.Home: // a shard follows its home shard
+			return nil, nil
+		default:
+			later.newest, later.holder = r.askOtherShards(ctx, record)
+		}
+		if later.newest == nil {
+			return r.configureLogins(own)
+		}
+		if names := own.Differences(later.newest); len(names) > 0 {
+			r.cfg.Logger.Warn("these logins have changed since the restored state, and are not rewound",
+				zap.Strings("users", names), zap.Stringer("from", later.holder))
+		}
+		return logins.Carry(m, own, later.newest), nil
+	}, err
+}
+
+func (r *recoverer) configureLogins(own *logins.Set) ([]fsm.Call, error) {
+	var configured startup.Values
+	if r.configuredLogins != nil {
+		var err error
+		if configured, err = r.configuredLogins(); err != nil {
+			return nil, err
+		}
+	}
+	calls := logins.Configure(own, configured)
+	if own.Version != 0 {
+		r.cfg.Logger.Warn("no copy is newer than the backup, so its logins return: revoke again any that were revoked",
+			zap.Bool("overridden by the configuration", len(calls) > 0))
+	}
+	return calls, nil
+}
+
+// findLaterLogins asks the frozen members. It replays the archive only if that has entries which they lack.
+func (r *recoverer) findLaterLogins(
+	ctx context.Context, opts recovery.Options, keep history.Copy,
+) (later laterLogins, _ error) {
+	later.isKnown = r.step.Source.Kind == history.FromArchive
+	copies, err := r.frozenCopies()
+	if err != nil {
+		return later, err
+	}
+	var asked []history.Copy
+	for _, c := range copies {
+		if c.Last == 0 || !logins.Continues(c, keep) {
+			continue
+		}
+		set, err := r.loginsAt(ctx, c.Holder.Addr)
+		if err != nil && !errors.Is(err, inquiry.ErrNoResponse) {
+			return later, fmt.Errorf("ask %s for its logins: %w", c.Holder.Addr, err)
+		}
+		if set != nil {
+			later.add(set, c.Holder)
+			asked = append(asked, c)
+		}
+	}
+	own := r.ownArchive()
+	for _, head := range own.Heads {
+		hasAll := func(c history.Copy) bool { return history.Lost(c, head).IsEmpty() }
+		if slices.ContainsFunc(asked, hasAll) || !logins.Continues(head, keep) {
+			continue
+		}
+		var known uint64
+		if head.Cluster == keep.Cluster {
+			known = keep.Durable
+		}
+		var set *logins.Set
+		h, err := r.cfg.openTimeline(ctx, own, head.Cluster, 0)
+		if err == nil {
+			set, err = recovery.ArchivedLogins(ctx, opts, h, known)
+		}
+		if err != nil && !recovery.IsPermanent(err) {
+			return later, fmt.Errorf("read the newest logins in the archive: %w", err)
+		}
+		if err != nil {
+			r.cfg.Logger.Warn("the end of the archive cannot be read, so logins that were revoked there may return",
+				zap.Error(oneline.Error(err)))
+		}
+		if err == nil || set != nil {
+			later.add(set, head.Holder)
+		}
+	}
+	return later, nil
+}
+
+// loginsAt returns the logins of the node at a Raft address, or nil.
+func (r *recoverer) loginsAt(ctx context.Context, addr string) (*logins.Set, error) {
+	if addr == r.cfg.RaftAdvertise {
+		return r.ownLogins(), nil
+	}
+	response, err := r.agent.Question(ctx, inquiry.Answer{Addr: addr}, nil, inquiry.Question{Logins: true})
+	return response.Logins, err
+}
+
+// askOtherShards returns the logins that a surviving shard has copied from the lost home shard, or nil.
+func (r *recoverer) askOtherShards(ctx context.Context, home *shard.Record) (*logins.Set, history.Holder) {
+	var addrs []string
+	if home != nil {
+		for _, s := range home.Map.Shards {
+			if s.ID != shard.Home {
+				addrs = append(addrs, s.Peers...)
+			}
+		}
+	}
+	for _, a := range r.agent.Ask(ctx, inquiry.Round{Raft: addrs}) {
+		if a.Leader == 0 || a.Installation != r.cfg.Installation { // it may be far behind
+			continue
+		}
+		set, _ := r.loginsAt(ctx, a.Addr) // the next node may respond
+		if set != nil && set.Sharding == home.Map.Cluster {
+			return set, a.Data().Holder
+		}
+	}
+	return nil, history.Holder{}
+}
