@@ -100,7 +100,8 @@ type Config struct {
 	HeartbeatInterval, ElectionTimeout time.Duration
 	// MaxClusterVersion caps the cluster version while this node is a member, so that every node can still be rolled
 	// back to a build of that version. It does not lower a version that is already higher, and does not hold back
-	// custom commands (see Command.Added). Default: the newest version that this build supports.
+	// custom commands (see Command.Added). It must be at least the version of the last release. Default: the newest
+	// version that this build supports.
 	MaxClusterVersion uint32
 
 	// CacheBytes is the size of the hot-key cache. Pebble's block cache gets the same amount, but at least 32 MiB

@@ -296,6 +296,12 @@ func (c Config) initialMemberID() uint64 {
 	return 0
 }
 
+// allowsOldVersions reports whether a test holds the cluster at a version that otherwise only old data has.
+func (c Config) allowsOldVersions() bool {
+	value, _ := c.env().LookupEnv("_REDOUBT_OLD_VERSIONS")
+	return value != ""
+}
+
 func (c Config) validate() error {
 	if err := c.validateAddresses(); err != nil {
 		return err
@@ -313,6 +319,10 @@ func (c Config) validate() error {
 		return fmt.Errorf("reads must be linearizable, lease or local, not %q", c.Reads)
 	case c.MaxClusterVersion > raftnode.VersionMax:
 		return fmt.Errorf("max cluster version must be from %d to %d, not %d",
+			raftnode.VersionMin, raftnode.VersionMax, c.MaxClusterVersion)
+	case c.MaxClusterVersion < raftnode.VersionMin && !c.allowsOldVersions():
+		return fmt.Errorf("max cluster version must be from %d to %d, not %d: this build cannot be rolled back that "+
+			"far. To keep the way back, upgrade to the last release first; otherwise remove Config.MaxClusterVersion",
 			raftnode.VersionMin, raftnode.VersionMax, c.MaxClusterVersion)
 	case c.SnapshotLogBytes < 64<<10:
 		return fmt.Errorf("snapshot log bytes must be at least 64 KiB, not %d", c.SnapshotLogBytes)

@@ -11,6 +11,10 @@ import (
 	"syscall"
 )
 
+// OldVersionsVariable lets a node cap the cluster version below that of the last release. Every Invocation sets it,
+// unless its Env leaves it empty.
+const OldVersionsVariable = "_REDOUBT_OLD_VERSIONS"
+
 // Invocation is a command line of the program, for either backend.
 type Invocation struct {
 	Prefix  []string // words in front of the program; only for processes
@@ -61,6 +65,7 @@ func newMachine(ip string) Machine {
 }
 
 func (in Invocation) startOn(m Machine) (Run, error) {
+	in.Env = append([]string{OldVersionsVariable + "=1"}, in.Env...)
 	switch {
 	case m != nil && (in.Program != "" || len(in.Prefix) > 0):
 		return nil, fmt.Errorf("a simulation cannot run %q %s", in.Prefix, in.Program)

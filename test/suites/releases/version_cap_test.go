@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/raftnode"
 	"redoubt/test/firstrelease"
 	"redoubt/test/internal/harness"
@@ -96,6 +97,39 @@ func TestUnknownVersionLimit(t *testing.T) {
 	if !strings.Contains(out, "must be from "+harness.ReleasedVersion+" to "+harness.NewestVersion) {
 		t.Errorf("the node ends with %s", out)
 	}
+}
+
+// TestOldVersionLimit: an operator who caps the version for an older release keeps a directory that it can open.
+func TestOldVersionLimit(t *testing.T) {
+	t.Parallel()
+	dir, _ := firstrelease.Directory(t)
+	p := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t))
+	if err := os.Rename(dir, p.Dir); err != nil {
+		t.Fatal(err)
+	}
+	before := describeFiles(t, p.Dir)
+	for _, version := range []int{gate.First, gate.Released - 1} {
+		p.Env = append(harness.CapAt(fmt.Sprint(version)), nodetest.OldVersionsVariable+"=")
+		harness.MustNotStart(t, p, "remove --max-cluster-version")
+	}
+	if after := describeFiles(t, p.Dir); !slices.Equal(before, after) {
+		t.Errorf("the directory was %q, and is %q", before, after)
+	}
+}
+
+// describeFiles returns the name, mode, size and modification time of everything in a directory.
+func describeFiles(t *testing.T, dir string) (files []string) {
+	t.Helper()
+	err := filepath.Walk(dir, func(name string, info os.FileInfo, err error) error {
+		if err == nil {
+			files = append(files, fmt.Sprint(name, info.Mode(), info.Size(), info.ModTime()))
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
 }
 
 // TestRollback returns from this build to the last release.
