@@ -135,14 +135,12 @@ func (h *healthMonitor) raftFacts() *health.Facts {
 	for _, m := range h.peers.members().Members {
 		link := h.links.get(m.ID)
 		space, _ := h.space.levelOf(m.ID)
-		// Between followers, the connection is the only sign of life of a member that sends no reports.
-		mute := !h.state.isLeader() && m.ID != h.state.lead && !link.reports
 		f.Members = append(f.Members, &health.Member{
 			ID:      m.ID,
 			Voter:   !m.Learner,
 			Corrupt: h.check.isCorruptMember(m.ID),
 			Space:   uint8(space),
-			Heard:   h.state.isActive(m.ID) || mute && link.connected,
+			Heard:   h.state.isActive(m.ID),
 			Refuses: link.portClosed,
 			HangsUp: link.hangsUp,
 			Refusal: link.refusal,

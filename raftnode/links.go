@@ -40,16 +40,12 @@ func (k *links) wire(g *Group) {
 	}
 }
 
-func (k *links) noteHello(h transport.Hello) {
-	k.states.update(h.From, func(s *linkState) { s.reports = h.Monitors })
-}
-
 func (k *links) forget(id uint64)           { k.states.forget(id) }
 func (k *links) isConnected(id uint64) bool { return k.states.get(id).connected }
 
 // peerUp records that a peer and this node have admitted each other.
 func (k *links) peerUp(id uint64) {
-	k.states.update(id, func(s *linkState) { *s = linkState{connected: true, reports: s.reports} })
+	k.states.update(id, func(s *linkState) { *s = linkState{connected: true} })
 	k.bootstrapGuard.noteAccepted(id)
 	k.logger.Info("peer connected", zap.Uint64("peer", id))
 }
@@ -153,10 +149,9 @@ func (k *links) knownIncarnation(id uint64) uint64 {
 // trustsRemoval reports whether this node takes a peer's word for its removal, which is permanent.
 func (k *links) trustsRemoval(id uint64, err *transport.RefusedError) bool {
 	ms := k.peers.members()
-	olderRelease := err.By == 0 && ms.version() < gate.Healing // it cannot prove anything
 	nothingToLose := ms.incarnationOf(id) == 0 && ms.incarnationOf(k.peers.self) != k.peers.process.incarnation &&
 		!k.hasEntries()
-	return k.isFromThisCluster(id, err) || olderRelease || nothingToLose
+	return k.isFromThisCluster(id, err) || nothingToLose
 }
 
 func (k *links) hasEntries() bool { return lastIndex(k.log) > raftlog.InitialPosition.Index }
@@ -238,7 +233,6 @@ type linkStates struct {
 // linkState is the state of a peer connection since the last successful handshake.
 type linkState struct {
 	connected  bool
-	reports    bool          // the peer sends health reports
 	portClosed bool          // its host refused the last attempt to connect
 	hangsUp    bool          // see health.Member
 	why        string        // why the last dial failed

@@ -50,7 +50,6 @@ func (g *Group) Admit(h transport.Hello) error {
 	if err := g.admission.admit(h); err != nil {
 		return err
 	}
-	g.links.noteHello(h)
 	g.mail.deliverReport(h.History)
 	return nil
 }
