@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"strconv"
@@ -251,7 +252,8 @@ func (t *TCP) negotiateTLS(ctx context.Context, to target, first opening) (*stre
 	case err == nil, ctx.Err() != nil, errors.As(err, new(*RefusedError)),
 		errors.As(err, &dialled) && dialled.Op == "dial":
 		return s, hello, err
-	case t.tls.required() && errors.Is(err, os.ErrDeadlineExceeded): // a frozen peer has refused nothing
+	case t.tls.required() && (errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF)):
+		// A peer that is frozen or waits to start has refused nothing.
 		return s, hello, err
 	case t.tls.required():
 		t.avoid(to, err)
