@@ -221,24 +221,17 @@ func (o *Options) warnOfArchive(ctx context.Context, cfg redoubt.Config) {
 	}
 }
 
-// adviceToStart tells the operator what to do after restoring one directory.
-const adviceToStart = `Start this node with its usual arguments, and then the others with theirs, on empty directories.
-With --cluster, the nodes serve once a majority of that list has the data. Without it, this node serves alone, and others need --join.
-To go on archiving in the same place, this node needs --self-heal, or --archive-new-line once.
-`
-
-// adviseStart prints instructions for starting this node and the other members.
+// adviseStart prints instructions for the settings that restore was given. A copy without any needs none.
 func adviseStart(out io.Writer, cfg redoubt.Config, how string) {
 	if cfg.SelfHeal {
 		fmt.Fprintln(out, "If the node is running, it now starts by itself, "+
-			"and the nodes that wait without data join it. Otherwise:")
+			"and the nodes that wait without data join it.")
+	} else if cfg.Archive != "" {
+		fmt.Fprintln(out, "To go on archiving in the same place, this node needs --self-heal, "+
+			"or --archive-new-line once.")
 	}
-	fmt.Fprint(out, adviceToStart)
 	if len(cfg.Cluster) > 1 {
-		fmt.Fprintf(out,
-			"Since restore was given --cluster, all other nodes of that list have to start empty, or else be "+
-				"restored %s.\nIf they start empty and keep waiting, restart this node.\n", how)
-	} else {
-		fmt.Fprintln(out, "A start with --cluster may change the cluster id.")
+		fmt.Fprintf(out, "Start this node first. All other nodes of --cluster have to start empty, or else be "+
+			"restored %s.\nIf they start empty and keep waiting, restart this node.\n", how)
 	}
 }
