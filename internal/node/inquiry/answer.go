@@ -97,6 +97,8 @@ type Answer struct {
 	// ArchiveOwner is set if the cluster's timeline belongs to another installation.
 	ArchiveAt    string `json:"archive_at,omitempty"`
 	ArchiveOwner string `json:"archive_owner,omitempty"`
+	// Known has the Raft addresses at which a starting node has found or expects the other members.
+	Known []string `json:"known,omitempty"`
 	ArchiveForks bool   `json:"archive_forks,omitempty"`
 	FreeBytes    uint64 `json:"free_bytes,omitempty"`
 }

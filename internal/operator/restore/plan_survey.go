@@ -237,6 +237,7 @@ func (s *surveyor) askKnown(ctx context.Context) {
 		}
 		for _, m := range s.members {
 			addrs = slices.AppendSeq(append(addrs, m.peers()...), maps.Values(m.Founders))
+			addrs = append(addrs, m.Known...)
 			addrs = append(addrs, slices.Concat(slices.Collect(maps.Values(m.Shards))...)...)
 		}
 		slices.Sort(addrs)
