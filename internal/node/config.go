@@ -119,6 +119,10 @@ type Options struct {
 	// LoadRedis is set if the node runs as redis-server. It is called when the node has decided to bootstrap a cluster,
 	// and may populate the data directory from Redis's files.
 	LoadRedis func(context.Context) error
+	// ConfiguredLogins returns the startup.Values of the server's password and ACL file, for a restore from a backup.
+	ConfiguredLogins func() (map[string]string, error)
+	// ReadRestoreKeys returns the RestoreIdentities that the node would have if it restarted with a recovery token.
+	ReadRestoreKeys func() ([]string, error)
 	// ListenLate keeps the Raft port closed while the node has no peers.
 	ListenLate bool
 	// ListenRefusal, if set, is why the Raft port must not open at all. A node with peers fails to start with this

@@ -51,7 +51,12 @@ func (n *Node) loginChanges(after uint64) (_ logins.Changes, first uint64) {
 }
 
 // checkSource returns an error unless this process can open and decrypt a backup, or a restore point in its archive.
-func (c *Config) checkSource(ctx context.Context, shardID uint32, source history.Source) error {
+func (c Config) checkSource(ctx context.Context, shardID uint32, source history.Source) (err error) {
+	if c.ReadRestoreKeys != nil {
+		if c.RestoreIdentities, err = c.ReadRestoreKeys(); err != nil {
+			return err
+		}
+	}
 	if source.Kind == history.FromBackup {
 		_, err := c.describeBackup(ctx, source)
 		if errors.Is(err, backup.ErrEncrypted) {

@@ -262,6 +262,13 @@ func (r *recoverer) build(ctx context.Context, keep history.Copy) error {
 	reservation := r.reservation()
 	build := func(old *datadir.Dir, root string) error {
 		opts := r.buildOptions(root)
+		if r.step.Source.IsEarlierState() {
+			calls, err := r.loginCalls(ctx, opts, keep)
+			if err != nil {
+				return err
+			}
+			opts.FirstCalls = calls
+		}
 		if err := r.fill(ctx, opts, old); err != nil {
 			return err
 		}

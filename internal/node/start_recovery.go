@@ -90,6 +90,8 @@ func (s *starter) newRecoverer() *recoverer {
 		ownCopy:   s.ownCopy,
 		ownLogins: s.newestLogins,
 		clock:     clock.Steady(),
+
+		configuredLogins: s.cfg.ConfiguredLogins,
 	}
 }
 
@@ -111,9 +113,8 @@ func (s *starter) newestLogins() *logins.Set { return s.logins.Load().Newest }
 // newResponder returns what responds to questions while the node waits.
 func (s *starter) newResponder() inquiry.Responder {
 	s.logins.Store(new(recovery.Logins))
-	cfg := s.cfg // the startup loop changes its own
 	return inquiry.Responder{
-		CheckSource: cfg.checkSource,
+		CheckSource: s.cfg.checkSource,
 		Logins:      s.newestLogins,
 		Changes: func(uint64) (logins.Changes, uint64) {
 			found := s.logins.Load()

@@ -120,6 +120,9 @@ func (n *Node) NodeConfig() (redoubt.Config, error) {
 // configureRestore reads the private keys only if a restore is requested, so that the files may be absent at other
 // times.
 func (n *Node) configureRestore(cfg *redoubt.Config) (err error) {
+	if len(n.restoreKeyFiles) > 0 {
+		cfg.ReadRestoreKeys = n.RestoreKeys
+	}
 	if cfg.Recovery == "" {
 		return nil
 	}

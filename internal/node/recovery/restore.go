@@ -6,6 +6,7 @@
 //	shards.go     finds consistent restore points for all shards
 //	find.go       searches the archived log for a command or key
 //	describe.go   describes a directory as a history.Copy
+//	logins.go     reads the logins of a directory or an archive
 //	lastwrite.go  finds the last write before a given time
 //	survivor.go   opens a stopped node's directory, and restores from it
 //	reserve.go    adds the other initial members to a restored cluster
@@ -53,6 +54,8 @@ type Options struct {
 	KeepTTL bool
 	// Quarantine is what the restored node awaits before it serves keys, or nil.
 	Quarantine *datadir.Quarantine
+	// FirstCalls, if not nil, returns the calls that the first entry of the new cluster executes on the restored state.
+	FirstCalls func(*fsm.Machine) ([]fsm.Call, error)
 }
 
 // Restore creates the data directory of a node of a new cluster from a backup. Every node of opts.Cluster has to be
@@ -143,13 +146,24 @@ func finish(d *datadir.Dir, opts Options, o origin) error {
 	}
 	d.BeginRestore(clusterID, opts.NodeID, opts.Cluster)
 	d.SetQuarantine(opts.Quarantine)
+	result := func() error { return nil }
 	prepare := func(m *fsm.Machine, first *fsm.Entry) (err error) {
+		if opts.FirstCalls != nil {
+			calls, err := opts.FirstCalls(m)
+			if err != nil {
+				return err
+			}
+			result = addCalls(first, calls)
+		}
 		if opts.KeepTTL {
 			first.Time, first.Ahead, err = resumeTime(m, o.at, opts.Now())
 		}
 		return err
 	}
 	if err := bootstrapCluster(d, opts, members, prepare); err != nil {
+		return err
+	}
+	if err := result(); err != nil {
 		return err
 	}
 	return d.FinishRestore()

@@ -46,6 +46,13 @@ func (p *process) prepareNode(cfg redoubt.Config, f frontend, serving server.Con
 	defer context.AfterFunc(signalled, func() { watchStop(preparing, cfg.DataDir, nil, cfg.Logger) })()
 	waiting, endWait := context.WithCancel(signalled)
 	telling, waiting := errgroup.WithContext(waiting)
+	cfg.ConfiguredLogins = func() (map[string]string, error) {
+		srv, err := server.NewWaiting(serving, loadingDesk{})
+		if err != nil {
+			return nil, err
+		}
+		return srv.ConfiguredLogins(), srv.Close()
+	}
 	cfg.Starting = func(desk command.Desk) {
 		telling.Go(func() error {
 			// With --join, inquiries from this node and its peers arrive on the client port and must not wait.

@@ -52,6 +52,7 @@ func Run(ctx context.Context, cfg redoubt.Config, o Options) error {
 	}
 	if o.At != nil {
 		fmt.Fprintf(o.Env.Stderr(), "--at %q is %s.\n", *o.At, archive.FormatTime(target.At))
+		target.At = history.JustBefore(target.At)
 	}
 	if o.Shard != nil {
 		return o.shardOfCluster(ctx, cfg, target)

@@ -110,8 +110,8 @@ func TestRestoreToMoments(t *testing.T) {
 		}
 		p.Kill()
 		if got := harness.StartRestored(t, "--from", archive, "--at", times[1]).MustDo("EXISTS", "k0", "k1", "k2",
-			"k3"); fmt.Sprint(got) != "3" {
-			t.Errorf("%v keys exist at the time of the third", got)
+			"k3"); fmt.Sprint(got) != "2" {
+			t.Errorf("%v keys exist just before the third", got)
 		}
 		dir := filepath.Join(t.TempDir(), "d")
 		restore := []string{"restore", "--from", archive, "--data-dir", dir}

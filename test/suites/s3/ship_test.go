@@ -286,7 +286,7 @@ func TestShipping(t *testing.T) {
 	}
 	moments := c.exactMoments(based)
 	for _, i := range rand.Perm(len(moments))[:min(4, len(moments))] {
-		at := moments[i].at.Format(time.RFC3339Nano)
+		at := moments[i].at.Add(time.Millisecond).Format(time.RFC3339Nano)
 		if got := s.restored("n", location, "--at", at); got != strconv.Itoa(moments[i].value) {
 			t.Errorf("the counter was %d at %s, and is restored as %v", moments[i].value, at, got)
 		}

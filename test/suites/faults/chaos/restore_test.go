@@ -112,10 +112,10 @@ func (c *cluster) findRestorePoint() string {
 	}
 	first, err := strconv.Atoi(found[1])
 	c.must(err)
-	end, err := time.Parse(time.RFC3339, found[4])
+	begin, err := time.Parse(time.RFC3339, found[2])
 	c.must(err)
 	if found[2] < found[4] && !c.oneIn(3) {
-		return "--at=" + pick(c.dice, found[2], archive.FormatTime(end.Add(-time.Millisecond)))
+		return "--at=" + pick(c.dice, archive.FormatTime(begin.Add(time.Millisecond)), found[4])
 	}
 	return "--before=" + pick(c.dice, strconv.Itoa(first+1), found[3])
 }
