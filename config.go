@@ -192,7 +192,7 @@ type Config struct {
 
 // PeerTLS is the TLS mode for connections between nodes. A running cluster can move to an adjacent mode, in either
 // direction, one node at a time.
-type PeerTLS string
+type PeerTLS = transport.TLSMode
 
 // The PeerTLS modes.
 const (
@@ -251,7 +251,7 @@ func (c Config) resolve() node.Config {
 		ClientTLSListen:      c.ClientTLSListen,
 		SentinelAdvertise:    c.SentinelAdvertise,
 		SentinelTLSAdvertise: c.SentinelTLSAdvertise,
-		PeerTLS:              transport.TLSMode(c.PeerTLS),
+		PeerTLS:              c.PeerTLS,
 		PeerCerts:            c.PeerCerts,
 		Secrets:              c.Secrets,
 		SecretRollover:       c.SecretRollover,

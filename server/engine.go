@@ -5,13 +5,13 @@ import (
 	"net"
 	"time"
 
+	"redoubt"
 	"redoubt/fsm"
 	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
-	"redoubt/raftnode/transport"
 )
 
 // Engine is the replicated store behind the server: the result of redoubt.Node.Engine. Releases may add methods, so a
@@ -103,8 +103,8 @@ type Engine interface {
 	ReplicaReadOnly() (set, refuses bool)
 	SetReplicaReadOnly(on bool)
 	SetLeaderPriority(priority uint32)
-	PeerTLS() transport.TLSMode
-	SetPeerTLS(mode transport.TLSMode)
+	PeerTLS() redoubt.PeerTLS
+	SetPeerTLS(mode redoubt.PeerTLS)
 	// Time registers a function that receives the durations of the node's background work. note does not block.
 	Time(note func(event nodeinfo.Event, took time.Duration))
 	// HasSecret reports whether joining nodes must prove that they know a cluster secret: see command.ProvesSecret.

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"redoubt"
+
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
@@ -21,7 +23,6 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/shard/admin"
-	"redoubt/raftnode/transport"
 	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/memory/budget"
 	"redoubt/server/internal/monitoring/recorder"
@@ -277,15 +278,15 @@ func (s *Server) peerTLSParameter() params.Parameter {
 		Get: func() string { return string(current()) },
 		Check: func(value string) (string, error) {
 			mode, err := params.OneOf(dynamic.PeerTLS.Choices...)(value)
-			if err == nil && (transport.TLSMode(mode) == transport.TLSOff) != (current() == transport.TLSOff) {
+			if err == nil && (redoubt.PeerTLS(mode) == redoubt.TLSOff) != (current() == redoubt.TLSOff) {
 				return "", errPeerTLSRestart
 			}
-			if err == nil && transport.TLSMode(mode) != transport.TLSRequire {
+			if err == nil && redoubt.PeerTLS(mode) != redoubt.TLSRequire {
 				err = s.cfg.PlaintextRefusal
 			}
 			return mode, err
 		},
-		Apply: func(value string) { s.engine.SetPeerTLS(transport.TLSMode(value)) },
+		Apply: func(value string) { s.engine.SetPeerTLS(redoubt.PeerTLS(value)) },
 	}
 }
 

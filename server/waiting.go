@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"redoubt"
 	"redoubt/fsm"
 	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
@@ -13,7 +14,6 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
-	"redoubt/raftnode/transport"
 	"redoubt/server/internal/admission/protected"
 	"redoubt/server/internal/commands"
 )
@@ -96,11 +96,11 @@ func (waitingEngine) Stalls(time.Duration) phase.Times      { return phase.Times
 func (waitingEngine) OpeningStall() (uint64, time.Duration) { return 0, 0 }
 func (waitingEngine) RecentLoad() load.Report               { return load.Report{} }
 func (waitingEngine) ReplicaReadOnly() (set, refuses bool)  { return false, false }
-func (waitingEngine) PeerTLS() transport.TLSMode            { return transport.TLSOff }
+func (waitingEngine) PeerTLS() redoubt.PeerTLS              { return redoubt.TLSOff }
 
 func (waitingEngine) SetReplicaReadOnly(bool)                         {}
 func (waitingEngine) SetLeaderPriority(uint32)                        {}
-func (waitingEngine) SetPeerTLS(transport.TLSMode)                    {}
+func (waitingEngine) SetPeerTLS(redoubt.PeerTLS)                      {}
 func (waitingEngine) Observe(fsm.Observer)                            {}
 func (waitingEngine) Listen(nodeinfo.BroadcastHandler)                {}
 func (waitingEngine) OfferSettings(map[string]string)                 {}

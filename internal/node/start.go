@@ -362,7 +362,9 @@ func (s *starter) answer() inquiry.Answer {
 	a.Waiting = s.waitsFor
 	a.Archive = archiveNames[s.archive]
 	a.FreeBytes = s.freeBytes
-	a.Known = slices.Clone(s.survey.known)
+	if s.survey != nil {
+		a.Known = slices.Clone(s.survey.known)
+	}
 	a.Copy = new(s.ownCopy())
 	a.Membership = s.described.Membership
 	switch dir := directoryFacts(s.found); {

@@ -48,7 +48,7 @@ type Set struct {
 // Of returns the logins of a state.
 func Of(state State) (*Set, error) {
 	users := state.Users()
-	s := &Set{Version: users.Version, Users: map[string][]byte{}, Record: state.Settings().Internal.Startup.Record()}
+	s := &Set{Version: users.Version, Users: map[string][]byte{}, Record: state.Settings().Startup.Record()}
 	for _, row := range users.Rows() {
 		s.Users[startup.User(row.Name)] = row.Rules
 	}
@@ -108,7 +108,7 @@ func Carry(state State, own, newest *Set) (calls []fsm.Call) {
 			}
 		}
 	}
-	return append(calls, command.StartupCall(settings.Internal.Startup, record))
+	return append(calls, command.StartupCall(settings.Startup, record))
 }
 
 // Configure returns the calls that apply a node's password and ACL file to a state. It leaves out the entries that the
