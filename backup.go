@@ -12,8 +12,8 @@ import (
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/node/backup"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/recovery"
 	"redoubt/internal/shard"
 )
 
@@ -62,7 +62,7 @@ func Restore(cfg Config, r io.Reader) (h BackupHeader, clusterID uint64, err err
 	if err != nil {
 		return h, 0, err
 	}
-	header, clusterID, err := recovery.Restore(opts, r)
+	header, clusterID, err := offline.Restore(opts, r)
 	return BackupHeader(header), clusterID, err
 }
 
@@ -223,8 +223,8 @@ func (a *Archive) Restore(ctx context.Context, cfg Config, target RestoreTarget)
 	if err != nil {
 		return Restored{}, err
 	}
-	r, err := recovery.RestoreArchive(ctx, opts, a.reader,
-		recovery.Target{Line: archive.ClusterID(target.Line), At: target.At, Before: target.Before}, a.progress)
+	r, err := offline.RestoreArchive(ctx, opts, a.reader,
+		offline.Target{Line: archive.ClusterID(target.Line), At: target.At, Before: target.Before}, a.progress)
 	return Restored{uint64(r.Line), Moment(r.Moment), r.Newest, r.ClusterID, r.BadBases, r.Overruled}, err
 }
 
@@ -245,14 +245,14 @@ func (a *Archive) Verify(ctx context.Context, cfg Config, line uint64) (intact [
 	if err != nil {
 		return nil, err
 	}
-	all, err := recovery.VerifyArchive(ctx, opts, h, a.progress)
+	all, err := offline.VerifyArchive(ctx, opts, h, a.progress)
 	for _, v := range all {
 		intact = append(intact, Verified{Moment(v.From), Moment(v.To), v.Bases, v.Hashes, v.Overruled})
 	}
 	return intact, oneline.Error(err)
 }
 
-func (a *Archive) open(ctx context.Context, cfg Config, line uint64) (recovery.Options, *archive.History, error) {
+func (a *Archive) open(ctx context.Context, cfg Config, line uint64) (offline.Options, *archive.History, error) {
 	cfg = Config{Commands: cfg.Commands, CacheBytes: cfg.CacheBytes, Options: cfg.Options}
 	opts, err := cfg.resolve().RecoveryOptions()
 	if err != nil {
@@ -290,7 +290,7 @@ func (a *Archive) Find(
 	if err != nil {
 		return err
 	}
-	return oneline.Error(recovery.Find(ctx, opts, h, recovery.Query(query), a.progress, func(m recovery.Match) bool {
+	return oneline.Error(offline.Find(ctx, opts, h, offline.Query(query), a.progress, func(m offline.Match) bool {
 		return found(LoggedCall(m))
 	}))
 }
@@ -334,7 +334,7 @@ func ShardTargets(
 			return nil, err
 		}
 	}
-	cuts, absent, err := recovery.FindRestorePoints(ctx, opts, readers, at)
+	cuts, absent, err := offline.FindRestorePoints(ctx, opts, readers, at)
 	for id, c := range cuts {
 		targets = append(targets, ShardTarget{
 			uint32(id), stores[id].String(), RestoreTarget{Line: uint64(c.Line), Before: c.Last + 1},
@@ -385,7 +385,7 @@ type Survivor struct {
 	// Corrupt is the reason the state is marked corrupt, or "".
 	Corrupt string
 
-	dir *recovery.Survivor
+	dir *offline.Survivor
 }
 
 // OpenSurvivor opens cfg.DataDir, whose node must be stopped. Opening it does not change the data.
@@ -394,7 +394,7 @@ func OpenSurvivor(cfg Config) (*Survivor, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := recovery.OpenSurvivor(opts)
+	s, err := offline.OpenSurvivor(opts)
 	if err != nil {
 		return nil, err
 	}

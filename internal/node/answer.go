@@ -5,7 +5,7 @@ import (
 
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/inquiry"
-	"redoubt/internal/node/recovery"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode"
@@ -109,7 +109,7 @@ func (n *Node) ownCopy() history.Copy {
 	c.Timeline = report.Timeline
 	c.Last = report.Last
 	c.Term, _ = n.log.Term(c.Last) // 0 means unknown
-	c.Tail = recovery.LastLogged(n.log, c.Durable, c.Last)
+	c.Tail = offline.LastLogged(n.log, c.Durable, c.Last)
 	c.Incarnations = n.group.Incarnations()
 	c.Halt = n.group.Halt()
 	c.Contradicted = n.group.Conflict() != ""

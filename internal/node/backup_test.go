@@ -16,7 +16,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/node/backup"
 	"redoubt/internal/node/datadir"
-	"redoubt/internal/node/recovery"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/osenv"
 	"redoubt/snapshot"
@@ -109,7 +109,7 @@ func TestBackup(t *testing.T) {
 		c.stop(i)
 	}
 	r := startTrioWith(t, time.Minute, func(cfg *Config) {
-		if _, _, err := recovery.Restore(offline(t, *cfg), bytes.NewReader(data)); err != nil {
+		if _, _, err := offline.Restore(offlineOptions(t, *cfg), bytes.NewReader(data)); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -126,7 +126,7 @@ func TestBackup(t *testing.T) {
 	}
 	named := r.config(0)
 	named.DataDir, named.RestoreAs = t.TempDir(), "staging"
-	if _, id, err := recovery.Restore(offline(t, named), bytes.NewReader(data)); err != nil ||
+	if _, id, err := offline.Restore(offlineOptions(t, named), bytes.NewReader(data)); err != nil ||
 		id == r.nodes[0].Status().ClusterID {
 		t.Errorf("a cluster with another name has the id %x, %v", id, err)
 	}
@@ -148,8 +148,8 @@ func TestBackupEndsWithItsNode(t *testing.T) {
 	}
 }
 
-// offline returns the options of package recovery for a configuration.
-func offline(t *testing.T, cfg Config) recovery.Options {
+// offlineOptions returns the options of package offline for a configuration.
+func offlineOptions(t *testing.T, cfg Config) offline.Options {
 	t.Helper()
 	opts, err := cfg.RecoveryOptions()
 	if err != nil {
@@ -182,7 +182,7 @@ func TestRestoreRefusals(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		_, _, err := recovery.Restore(offline(t, Config{DataDir: dir}), bytes.NewReader(damaged))
+		_, _, err := offline.Restore(offlineOptions(t, Config{DataDir: dir}), bytes.NewReader(damaged))
 		if !errors.Is(err, snapshot.ErrCorrupt) || !strings.Contains(err.Error(), "at offset ") {
 			t.Errorf("damaged at %d of %d: %v", at, len(data), err)
 		}
@@ -194,7 +194,7 @@ func TestRestoreRefusals(t *testing.T) {
 	if err := os.WriteFile(kept, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := recovery.Restore(offline(t, Config{DataDir: root}), bytes.NewReader(data)); err == nil ||
+	if _, _, err := offline.Restore(offlineOptions(t, Config{DataDir: root}), bytes.NewReader(data)); err == nil ||
 		!strings.Contains(err.Error(), "not empty") {
 		t.Errorf("a directory that is not empty: %v", err)
 	}
@@ -217,14 +217,14 @@ func TestRestoreFromDirectory(t *testing.T) {
 		t.Fatalf("before the restore key49 is %.10q", got)
 	}
 	cfg := c.config(2)
-	if _, err := recovery.OpenSurvivor(offline(t, cfg)); err == nil || !strings.Contains(err.Error(), "in use") {
+	if _, err := offline.OpenSurvivor(offlineOptions(t, cfg)); err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("the directory of a running node: %v", err)
 	}
 	c.stop(0)
 	c.stop(1)
 	last := c.nodes[2].Status()
 	c.stop(2)
-	s, err := recovery.OpenSurvivor(offline(t, cfg))
+	s, err := offline.OpenSurvivor(offlineOptions(t, cfg))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -232,7 +232,7 @@ func TestRestoreFromDirectory(t *testing.T) {
 		t.Errorf("found %+v, the node was at %+v", s, last)
 	}
 	copied := Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0", RequestTimeout: cfg.RequestTimeout}
-	id, err := s.Restore(offline(t, copied))
+	id, err := s.Restore(offlineOptions(t, copied))
 	if err = errors.Join(err, s.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ import (
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/start"
+	"redoubt/internal/node/start/decide"
 	"redoubt/internal/storage/damage"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
@@ -346,7 +346,7 @@ func (n *Node) probeLogin(ctx context.Context) error {
 	}
 	agent := inquiry.NewAsker(tcp)
 	v := survey{cfg: &n.cfg, answers: agent.Ask(ctx, inquiry.Round{Raft: others})}
-	seeds := v.seeds(&start.Peer{State: start.Running, ClusterID: n.id.ClusterID})
+	seeds := v.seeds(&decide.Peer{State: decide.Running, ClusterID: n.id.ClusterID})
 	if len(seeds) == 0 {
 		return errNobodyToAsk
 	}
@@ -433,7 +433,7 @@ func (a auditor) run(ctx context.Context, stats *raftnode.Stats, found func(erro
 		}
 		start := time.Now()
 		failures := stats.SnapshotsFailed.Load() + stats.SnapshotsUndelivered.Load()
-		if failures == explained || start.Before(restsUntil) {
+		if failures == explained || decide.Before(restsUntil) {
 			continue
 		}
 		explained = failures

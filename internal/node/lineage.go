@@ -43,7 +43,7 @@ func (s *starter) openArchive() (err error) {
 	return err
 }
 
-// findSuccessor returns the value of start.Facts.SuccessorBegan. An outage of the archive must not stop a restart, so it
+// findSuccessor returns the value of decide.Facts.SuccessorBegan. An outage of the archive must not stop a restart, so it
 // only leaves a warning. The archiver then raises an alarm if it finds a successor.
 func (s *starter) findSuccessor(ctx context.Context) int64 {
 	cluster := archive.ClusterID(s.found.Identity.ClusterID)

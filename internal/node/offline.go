@@ -4,13 +4,13 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"redoubt/internal/node/recovery"
+	"redoubt/internal/node/offline"
 )
 
-// RecoveryOptions validates the configuration and converts it to recovery.Options.
-func (c Config) RecoveryOptions() (recovery.Options, error) {
+// RecoveryOptions validates the configuration and converts it to offline.Options.
+func (c Config) RecoveryOptions() (offline.Options, error) {
 	c, err := c.withDefaults()
-	return recovery.Options{
+	return offline.Options{
 		FS:       c.env().FS,
 		Boot:     c.env().Boot(),
 		Rand:     rand.Uint64,

@@ -13,7 +13,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/node/datadir"
-	"redoubt/internal/node/recovery"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/redis/resp"
 	"redoubt/test/memfs"
 )
@@ -72,11 +72,11 @@ func aloneOn(t *testing.T, disk vfs.FS, words ...string) (resp.Reply, uint64) {
 
 // recoverInPlace replaces the content of a directory as the builder of a token does, and returns the new cluster's ID.
 // The result also has BeforeRecovery, like the replacements that earlier releases may have left unfinished.
-func recoverInPlace(t *testing.T, opts recovery.Options) (clusterID uint64) {
+func recoverInPlace(t *testing.T, opts offline.Options) (clusterID uint64) {
 	t.Helper()
 	_, err := datadir.FillOver(opts.FS, opts.Rand, opts.Root, opts.Now(), func(old *datadir.Dir, root string) error {
 		opts.Root = root
-		if err := recovery.CopyDirectory(opts, old); err != nil {
+		if err := offline.CopyDirectory(opts, old); err != nil {
 			return err
 		}
 		if err := opts.FS.MkdirAll(opts.FS.PathJoin(root, datadir.BeforeRecovery), 0o700); err != nil {
@@ -97,7 +97,7 @@ func TestRecoverIsWholeOrNotThere(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	_, old := aloneOn(t, disk, "SET", "key", "value")
 	cuts := &crashes{disk: disk}
-	opts := offline(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
+	opts := offlineOptions(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
 	opts.FS = errorfs.Wrap(memfs.AtomicRenames(disk), cuts)
 	id := recoverInPlace(t, opts)
 	decided := 0
@@ -138,7 +138,7 @@ func TestRecoverWithLogOnDisk(t *testing.T) {
 	if err := disk.MkdirAll("data/log/lost+found", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	opts := offline(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
+	opts := offlineOptions(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
 	opts.FS = errorfs.Wrap(memfs.AtomicRenames(disk), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpOpen && strings.HasSuffix(op.Path, "lost+found") {
 			return os.ErrPermission

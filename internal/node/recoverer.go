@@ -19,8 +19,8 @@ import (
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/logins"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/recovery"
 	"redoubt/internal/system/await"
 )
 
@@ -50,7 +50,7 @@ const recheckMin, recheckMax = time.Second, time.Minute
 //  3. Build. It creates the new cluster in a subdirectory, with places for the other initial members, and repeats
 //     step 2. An earlier state gets the newest logins (see package logins). One write of NODE commits the result, which
 //     records the consent.
-//  4. Join. The other nodes find the new cluster, compare it with their own copies (start.Facts.follow) and take their
+//  4. Join. The other nodes find the new cluster, compare it with their own copies (decide.Facts.follow) and take their
 //     places. Package quarantine keeps it from serving until a majority has.
 //
 // A crash repeats the current step. A member that returns later joins in the same way, even without the token (see
@@ -60,11 +60,11 @@ type recoverer struct {
 	step      history.Step
 	cfg       *Config
 	founders  map[uint64]string // unlike cfg.Cluster, also set on a node that only joins
-	founderID uint64            // see start.Settings
+	founderID uint64            // see decide.Settings
 	nodeID    uint64            // of this node in the new cluster, unless an initial member has that ID
 	location  objectstore.Store // of the archive, or nil
 	keys      lineage.Keys
-	opts      recovery.Options
+	opts      offline.Options
 	survey    *survey
 	agent     *inquiry.Agent
 	ownCopy   func() history.Copy
@@ -273,7 +273,7 @@ func (r *recoverer) build(ctx context.Context, keep history.Copy) error {
 			return err
 		}
 		if len(reservation.Founders) > 0 {
-			if err := recovery.Reserve(opts, reservation); err != nil {
+			if err := offline.Reserve(opts, reservation); err != nil {
 				return err
 			}
 		}
@@ -291,7 +291,7 @@ func (r *recoverer) build(ctx context.Context, keep history.Copy) error {
 	return nil
 }
 
-func (r *recoverer) buildOptions(root string) recovery.Options {
+func (r *recoverer) buildOptions(root string) offline.Options {
 	opts := r.opts
 	opts.Root = root
 	opts.NodeID = r.nodeID
@@ -304,22 +304,22 @@ func (r *recoverer) buildOptions(root string) recovery.Options {
 }
 
 // fill creates a single-node cluster from the source.
-func (r *recoverer) fill(ctx context.Context, opts recovery.Options, old *datadir.Dir) error {
+func (r *recoverer) fill(ctx context.Context, opts offline.Options, old *datadir.Dir) error {
 	switch r.step.Source.Kind {
 	case history.FromArchive:
 		return lineage.RestoreStep(ctx, opts, r.keys, r.archives, r.choice, r.step)
 	case history.FromBackup:
 		return r.cfg.readBackup(ctx, r.step.Source.Location, func(from *backup.Reader) error {
-			_, _, err := recovery.Restore(opts, from)
+			_, _, err := offline.Restore(opts, from)
 			return err
 		})
 	}
-	return recovery.CopyDirectory(opts, old)
+	return offline.CopyDirectory(opts, old)
 }
 
 // reservation returns the places of the new cluster: the initial members, except those that had been removed. A builder
 // that has only joined learns them from the others.
-func (r *recoverer) reservation() recovery.Reservation {
+func (r *recoverer) reservation() offline.Reservation {
 	founders := r.founders
 	named := slices.Concat(r.step.Members, r.step.Unseen)
 	answering := []uint64{r.founderID}
@@ -336,9 +336,9 @@ func (r *recoverer) reservation() recovery.Reservation {
 		return !slices.Contains(named, addr) && !slices.Contains(answering, id)
 	})
 	if founders[r.founderID] == "" {
-		return recovery.Reservation{Founders: founders}
+		return offline.Reservation{Founders: founders}
 	}
-	return recovery.Reservation{Founders: founders, Self: r.founderID}
+	return offline.Reservation{Founders: founders, Self: r.founderID}
 }
 
 // confirm repeats the check, because the old cluster may have returned during a long build, and records the choice in

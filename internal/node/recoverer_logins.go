@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/cluster/startup"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/logins"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/recovery"
 	"redoubt/internal/shard"
 )
 
@@ -36,7 +36,7 @@ func (l *laterLogins) add(set *logins.Set, holder history.Holder) {
 
 // loginCalls returns the function that decides on the logins of a state that is restored from keep.
 func (r *recoverer) loginCalls(
-	ctx context.Context, opts recovery.Options, keep history.Copy,
+	ctx context.Context, opts offline.Options, keep history.Copy,
 ) (func(*fsm.Machine) ([]fsm.Call, error), error) {
 	later, err := r.findLaterLogins(ctx, opts, keep)
 	return func(m *fsm.Machine) ([]fsm.Call, error) {
@@ -81,7 +81,7 @@ func (r *recoverer) configureLogins(own *logins.Set) ([]fsm.Call, error) {
 
 // findLaterLogins asks the frozen members. It replays the archive only if that has entries which they lack.
 func (r *recoverer) findLaterLogins(
-	ctx context.Context, opts recovery.Options, keep history.Copy,
+	ctx context.Context, opts offline.Options, keep history.Copy,
 ) (later laterLogins, _ error) {
 	later.isKnown = r.step.Source.Kind == history.FromArchive
 	copies, err := r.frozenCopies()
@@ -115,9 +115,9 @@ func (r *recoverer) findLaterLogins(
 		var set *logins.Set
 		h, err := r.cfg.openTimeline(ctx, own, head.Cluster, 0)
 		if err == nil {
-			set, err = recovery.ArchivedLogins(ctx, opts, h, known)
+			set, err = offline.ArchivedLogins(ctx, opts, h, known)
 		}
-		if err != nil && !recovery.IsPermanent(err) {
+		if err != nil && !offline.IsPermanent(err) {
 			return later, fmt.Errorf("read the newest logins in the archive: %w", err)
 		}
 		if err != nil {

@@ -5,20 +5,20 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/node/quarantine"
-	"redoubt/internal/node/recovery"
 	"redoubt/raftnode"
 )
 
 // reserveInitialMembers assigns the configured node ID to a restored directory, and reserves places in its membership
 // for the other initial members. It ignores all other directories. c must not have defaults or the stored ID applied.
-// For othersEmpty, see recovery.Reservation.
+// For othersEmpty, see offline.Reservation.
 func (c Config) reserveInitialMembers(othersEmpty bool) error {
 	found, err := datadir.Inspect(c.env().FS, cmp.Or(c.DataDir, dataDirDefault))
 	if err != nil || len(c.Cluster) == 0 || !found.Identity.Restored {
 		return nil // opening the directory reports the error
 	}
-	r := recovery.Reservation{Founders: c.Cluster, Self: cmp.Or(c.ID, c.initialMemberID()), OthersEmpty: othersEmpty}
+	r := offline.Reservation{Founders: c.Cluster, Self: cmp.Or(c.ID, c.initialMemberID()), OthersEmpty: othersEmpty}
 	if r.Self == 0 && (len(c.Join) == 0 || othersEmpty) { // the configuration relies on the stored ID
 		r.Self = found.Identity.NodeID
 	}
@@ -33,7 +33,7 @@ func (c Config) reserveInitialMembers(othersEmpty bool) error {
 	if err != nil {
 		return err
 	}
-	err = recovery.Reserve(opts, r)
+	err = offline.Reserve(opts, r)
 	if err == nil && c.Logger != nil {
 		c.Logger.Info("the restored directory begins a cluster, " +
 			"which the other initial members join from empty directories")

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"redoubt/internal/node/datadir"
-	"redoubt/internal/node/recovery"
+	"redoubt/internal/node/offline"
 	"redoubt/raftnode"
 	"redoubt/test/memfs"
 )
@@ -20,20 +20,20 @@ func TestReservationSurvivesPowerCuts(t *testing.T) {
 	t.Parallel()
 	disk := vfs.NewCrashableMem()
 	aloneOn(t, disk, "SET", "key", "recovered")
-	opts := offline(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
+	opts := offlineOptions(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
 	opts.FS = disk
 	recoverInPlace(t, opts)
 	aloneOn(t, disk, "APPEND", "key", " and used")
 
 	cuts := &crashes{disk: disk}
 	opts.FS = errorfs.Wrap(memfs.AtomicRenames(disk), cuts)
-	reservation := recovery.Reservation{Founders: map[uint64]string{2: opts.RaftAddr}, Self: 2}
-	if err := recovery.Reserve(opts, reservation); err != nil {
+	reservation := offline.Reservation{Founders: map[uint64]string{2: opts.RaftAddr}, Self: 2}
+	if err := offline.Reserve(opts, reservation); err != nil {
 		t.Fatal(err)
 	}
 	for i := 0; i < len(cuts.after); i += 16 {
 		opts.FS = cuts.after[i]
-		if err := recovery.Reserve(opts, reservation); err != nil {
+		if err := offline.Reserve(opts, reservation); err != nil {
 			t.Fatalf("cut %d: %v", i, err)
 		}
 		d, err := datadir.Lock(opts.FS, opts.Rand, opts.Root)
@@ -57,7 +57,7 @@ func TestReservationSurvivesPowerCuts(t *testing.T) {
 func TestStatelessNodeIsNoSurvivor(t *testing.T) {
 	t.Parallel()
 	disk := vfs.NewMem()
-	opts := offline(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
+	opts := offlineOptions(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
 	opts.FS = disk
 	d, err := datadir.Lock(disk, opts.Rand, opts.Root)
 	if err != nil {
@@ -81,7 +81,7 @@ func TestStatelessNodeIsNoSurvivor(t *testing.T) {
 	if err := openOnDisk(t, disk).Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := recovery.OpenSurvivor(opts); err == nil ||
+	if _, err := offline.OpenSurvivor(opts); err == nil ||
 		!strings.Contains(err.Error(), "never held an acknowledged entry") {
 		t.Errorf("opening the survivor: %v", err)
 	}

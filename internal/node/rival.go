@@ -27,7 +27,7 @@ const (
 
 // A rival is another cluster that has taken over this cluster's members. The handshake keeps the two from mixing, but
 // they could still serve side by side or in turns, each hiding the other's writes. A rival can appear at any time, so
-// this is no part of start.Decide: the node looks before it opens its data, and then for as long as it runs. Only the
+// this is no part of decide.Decide: the node looks before it opens its data, and then for as long as it runs. Only the
 // members' own addresses are asked, and by a sole voter those that call it, so a copy that runs elsewhere has no effect.
 
 // checkRivals returns an error if a rival forbids the node to open its data.

@@ -9,7 +9,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/healing"
 	"redoubt/internal/node/datadir"
-	"redoubt/internal/node/start"
+	"redoubt/internal/node/start/decide"
 	"redoubt/raftnode"
 )
 
@@ -21,14 +21,14 @@ func (w *world) selfHeal(n *simNode) {
 		if w.events%simRepeat != 0 {
 			return false
 		}
-		decision := start.Decide(n.facts())
+		decision := decide.Decide(n.facts())
 		w.note("decision of %d: %s %s", n.id, decision.Action, decision.Reason)
 		switch decision.Action {
-		case start.Resume:
+		case decide.Resume:
 			return true
-		case start.TakePlace:
+		case decide.TakePlace:
 			n.takePlace(decision)
-		case start.Wait:
+		case decide.Wait:
 		default:
 			w.fail("node %d has lost its disk, and decides to %s: %s", n.id, decision.Action, decision.Reason)
 		}
@@ -37,20 +37,20 @@ func (w *world) selfHeal(n *simNode) {
 	})
 }
 
-func (n *simNode) facts() start.Facts {
+func (n *simNode) facts() decide.Facts {
 	found, err := datadir.Inspect(n.disk, "data")
 	if err != nil {
 		n.w.fail("%v", err)
 	}
-	facts := start.Facts{
-		Dir:          start.Directory{Pending: found.Pending},
-		Archive:      start.ArchiveClean,
+	facts := decide.Facts{
+		Dir:          decide.Directory{Pending: found.Pending},
+		Archive:      decide.ArchiveClean,
 		Listened:     true,
 		NewClusterID: 1,
-		Settings:     start.Settings{Addr: simAddr(n.id), FounderID: n.initialMemberID(), HasSeeds: true, SelfHeal: true},
+		Settings:     decide.Settings{Addr: simAddr(n.id), FounderID: n.initialMemberID(), HasSeeds: true, SelfHeal: true},
 	}
 	if found.Condition == datadir.Sound {
-		facts.Dir.Condition = start.Sound
+		facts.Dir.Condition = decide.Sound
 	}
 	for _, o := range n.w.nodes {
 		if o != n {
@@ -67,23 +67,23 @@ func (n *simNode) initialMemberID() uint64 {
 	return n.id
 }
 
-func (n *simNode) answer() start.Peer {
-	p := start.Peer{Addr: simAddr(n.id), FounderID: n.initialMemberID(), Seed: true}
+func (n *simNode) answer() decide.Peer {
+	p := decide.Peer{Addr: simAddr(n.id), FounderID: n.initialMemberID(), Seed: true}
 	if !n.up() || n.w.chance(0.3) {
 		return p
 	}
 	status := n.node.group.Status()
-	p.State, p.ClusterID = start.Running, n.node.id.ClusterID
-	p.View = start.View{Index: status.Applied, LastID: uint64(len(n.w.nodes)), HasLeader: status.Leader != 0,
+	p.State, p.ClusterID = decide.Running, n.node.id.ClusterID
+	p.View = decide.View{Index: status.Applied, LastID: uint64(len(n.w.nodes)), HasLeader: status.Leader != 0,
 		Heals: n.node.group.Version() >= gate.Healing}
 	for _, m := range status.Members {
-		p.View.Members = append(p.View.Members, start.Member{ID: m.ID, Addr: m.RaftAddr, Incarnation: m.Incarnation})
+		p.View.Members = append(p.View.Members, decide.Member{ID: m.ID, Addr: m.RaftAddr, Incarnation: m.Incarnation})
 	}
 	return p
 }
 
 // takePlace asks for the node's admission, or completes the directory once the admission is committed.
-func (n *simNode) takePlace(decision start.Decision) {
+func (n *simNode) takePlace(decision decide.Decision) {
 	w := n.w
 	witness := w.nodes[slices.IndexFunc(w.nodes, func(o *simNode) bool { return simAddr(o.id) == decision.Peer.Addr })]
 	dir, err := datadir.Lock(n.disk, w.rnd.Uint64, "data")
@@ -93,9 +93,9 @@ func (n *simNode) takePlace(decision start.Decision) {
 	incarnation, err := dir.PendingIncarnation()
 	switch {
 	case err != nil:
-	case decision.Admission == start.Committed:
+	case decision.Admission == decide.Committed:
 		_, err = dir.TakePlace(datadir.Place{Members: []byte(witness.members())}, n.timeOfDay())
-	case decision.Admission == start.ByLeader:
+	case decision.Admission == decide.ByLeader:
 		claim := &healing.Claim{
 			Cluster: decision.Peer.ClusterID,
 			Member:  n.id,

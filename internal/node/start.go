@@ -20,9 +20,9 @@ import (
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/lineage"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/recovery"
-	"redoubt/internal/node/start"
+	"redoubt/internal/node/start/decide"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/dirrequest"
@@ -103,13 +103,13 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 //   - Existing data is never deleted. It is set aside, and only after the cluster has admitted the new incarnation or
 //     the recovery has succeeded.
 //
-// An ordinary restart on a healthy directory skips the protocol (see start.NeedsAnswers), unless the archive shows a
+// An ordinary restart on a healthy directory skips the protocol (see decide.NeedsAnswers), unless the archive shows a
 // successor: if the directory is stale, peers reject it in the Raft handshake. In all other cases run repeats these
 // steps:
 //
 //  1. Gather facts. The starter inspects the directory, surveys every address it knows (initial members, seeds, stored
 //     peers and nodes that recently dialled it) and, if it might bootstrap, reads the archive.
-//  2. Decide. start.Decide is a pure function of those facts, so that tests can enumerate its inputs. The starter
+//  2. Decide. decide.Decide is a pure function of those facts, so that tests can enumerate its inputs. The starter
 //     itself only does the I/O.
 //  3. Publish. The starter updates the answer that this node gives to the surveys of other starting nodes.
 //  4. Act (start_act.go). The node resumes, bootstraps, joins, replaces a member or builds a new cluster, all of which
@@ -135,7 +135,7 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 type starter struct {
 	given    Config // as passed by the application
 	cfg      Config // with defaults applied
-	settings start.Settings
+	settings decide.Settings
 	began    time.Time
 
 	agent   *inquiry.Agent
@@ -143,23 +143,23 @@ type starter struct {
 	survey  *survey
 	lineage *lineage.Watch
 	keys    lineage.Keys
-	offline recovery.Options
+	offline offline.Options
 
 	found      datadir.Findings
-	archive    start.Archive
+	archive    decide.Archive
 	archiveWhy error  // see lineage.Watch.Look
-	newID      uint64 // see start.Facts
+	newID      uint64 // see decide.Facts
 	announced  uint64
 	incumbent  sighting
 
 	choice         history.Choice
 	recovery       *history.Step // nil unless the node takes part in the choice
 	recoverer      *recoverer    // likewise
-	described      recovery.Description
-	describedDir   *start.Directory                // the state of the directory when it was described
-	logins         atomic.Pointer[recovery.Logins] // of the described directory; the agent reads it
+	described      offline.Description
+	describedDir   *decide.Directory              // the state of the directory when it was described
+	logins         atomic.Pointer[offline.Logins] // of the described directory; the agent reads it
 	sawSuccessor   bool
-	successorBegan int64 // see start.Facts
+	successorBegan int64 // see decide.Facts
 	freeBytes      uint64
 
 	waitsFor string
@@ -184,7 +184,7 @@ func newStarter(given Config) (*starter, error) {
 	cfg.loadRollover()
 	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: rand.Uint64() | 1}
 	s.choice, _ = cfg.readChoice() // forStart has checked it
-	s.settings = start.Settings{
+	s.settings = decide.Settings{
 		HasSeeds: len(cfg.Join) > 0,
 		Learner:  cfg.Learner,
 		SelfHeal: cfg.SelfHeal,
@@ -246,11 +246,11 @@ func (s *starter) needsAnswers() bool {
 	s.adoptChoice()
 	dir := s.directory()
 	dir.Requested = s.isDirRequested()
-	return err == nil && (s.recovery != nil || start.NeedsAnswers(dir, s.settings))
+	return err == nil && (s.recovery != nil || decide.NeedsAnswers(dir, s.settings))
 }
 
-// directory returns the value of start.Facts.Dir.
-func (s *starter) directory() start.Directory {
+// directory returns the value of decide.Facts.Dir.
+func (s *starter) directory() decide.Directory {
 	dir := directoryFacts(s.found)
 	dir.Foreign = s.ownCopy().IsCopyIn(s.cfg.Installation) && s.cfg.renamedFrom == nil
 	return dir
@@ -263,7 +263,7 @@ func (s *starter) describeDirectory() (err error) {
 	if s.describedDir != nil && *s.describedDir == dir {
 		return nil
 	}
-	s.described, err = recovery.Describe(s.offline, s.found, s.recovery != nil || s.mayBeReplaced())
+	s.described, err = offline.Describe(s.offline, s.found, s.recovery != nil || s.mayBeReplaced())
 	s.describedDir = &dir
 	s.readLogins()
 	return err
@@ -349,7 +349,7 @@ func (s *starter) step(ctx context.Context) error {
 	if ctx.Err() != nil { // a cancelled survey makes live peers look absent
 		return notYet{ctx.Err()}
 	}
-	d := start.Decide(facts)
+	d := decide.Decide(facts)
 	s.announced = d.ClusterID
 	s.agent.Set(s.answer())
 	return s.act(ctx, d)
@@ -374,7 +374,7 @@ func (s *starter) answer() inquiry.Answer {
 			a.Choice = s.choice.ID()
 		}
 		a.IsReady = s.recoverer.isReadyToBuild()
-	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0:
+	case dir.Condition != decide.Empty, dir.Pending != 0 && s.settings.FounderID != 0:
 		a.State = inquiry.Bad
 	case s.announced != 0:
 		a.State = inquiry.Bootstrapping
@@ -421,11 +421,11 @@ const (
 
 // archiveNames are the values of inquiry.Answer.Archive.
 var archiveNames = []string{
-	start.ArchiveUnknown: "", start.ArchiveClean: "clean", start.ArchiveUsed: "used",
+	decide.ArchiveUnknown: "", decide.ArchiveClean: "clean", decide.ArchiveUsed: "used",
 }
 
 // gather returns the facts for one decision. It writes nothing.
-func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
+func (s *starter) gather(ctx context.Context) (f decide.Facts, err error) {
 	if s.isDirRequested() {
 		f.Dir.Requested = true
 		return f, nil
@@ -440,7 +440,7 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	s.freeBytes, _ = s.cfg.DiskUsage(s.cfg.DataDir) // 0 means unknown
 	s.agent.Set(s.answer())
 	waited := time.Since(s.began)
-	f = start.Facts{
+	f = decide.Facts{
 		Dir:            s.identifyByState(s.directory()),
 		Copy:           s.ownCopy(),
 		Step:           s.recovery,
@@ -458,12 +458,12 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	}
 	f.Listened = waited > callersWait
 	f.Overdue = s.settings.BoundedWait || waited > resumeWait+2*s.cfg.ElectionTimeout
-	if f.Dir.Condition == start.Restored && s.settings.SelfHeal {
+	if f.Dir.Condition == decide.Restored && s.settings.SelfHeal {
 		f.Overdue = false
 	}
 	s.survey.own = f.Copy
 	f.Peers = s.survey.ask(ctx, s.roundLimit(waited))
-	s.sawSuccessor = s.sawSuccessor || slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.Supersedes })
+	s.sawSuccessor = s.sawSuccessor || slices.ContainsFunc(f.Peers, func(p decide.Peer) bool { return p.Supersedes })
 	if f.Dir.Superseded && s.sawSuccessor { // an outage of the successor must not bring the old cluster back
 		f.Overdue = false
 	}
@@ -471,8 +471,8 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 		return f, nil
 	}
 	f.Incumbent = s.findIncumbent(ctx, f)
-	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
-	if !hasCluster && f.Dir.Condition == start.Empty && s.settings.FounderID != 0 {
+	hasCluster := slices.ContainsFunc(f.Peers, func(p decide.Peer) bool { return p.State == decide.Running })
+	if !hasCluster && f.Dir.Condition == decide.Empty && s.settings.FounderID != 0 {
 		s.inspectArchive(ctx)
 	}
 	f.Archive = s.archive
@@ -515,9 +515,9 @@ func (s *starter) logProgress(ctx context.Context, message string) (stop func())
 	return stop
 }
 
-func directoryFacts(found datadir.Findings) start.Directory {
+func directoryFacts(found datadir.Findings) decide.Directory {
 	id := found.Identity
-	dir := start.Directory{
+	dir := decide.Directory{
 		ClusterID:   id.ClusterID,
 		NodeID:      id.NodeID,
 		Incarnation: id.Incarnation,
@@ -526,27 +526,27 @@ func directoryFacts(found datadir.Findings) start.Directory {
 	}
 	switch {
 	case found.Abandoned:
-		dir.Condition = start.Abandoned
+		dir.Condition = decide.Abandoned
 	case found.Condition == datadir.Suspect:
-		dir.Condition = start.Suspect
+		dir.Condition = decide.Suspect
 	case found.Condition == datadir.Damaged:
-		dir.Condition = start.Damaged
+		dir.Condition = decide.Damaged
 	case found.Condition == datadir.OnlySetAside:
-		dir.Condition = start.SetAside
+		dir.Condition = decide.SetAside
 	case id.NodeID == 0:
-		return start.Directory{Condition: start.Empty, Pending: found.Pending}
+		return decide.Directory{Condition: decide.Empty, Pending: found.Pending}
 	case id.RestoredJointly():
-		dir.Condition = start.Restored
+		dir.Condition = decide.Restored
 	default:
-		dir.Condition = start.Sound
+		dir.Condition = decide.Sound
 	}
 	return dir
 }
 
 // identifyByState recovers the cluster ID and incarnation from the state machine when the NODE file is unreadable.
 // Without them, a directory from another cluster or from a replaced incarnation would be allowed to heal.
-func (s *starter) identifyByState(dir start.Directory) start.Directory {
-	if dir.Condition != start.Damaged || dir.ClusterID != 0 {
+func (s *starter) identifyByState(dir decide.Directory) decide.Directory {
+	if dir.Condition != decide.Damaged || dir.ClusterID != 0 {
 		return dir
 	}
 	roster, err := storedRoster(s.cfg.env().FS, s.cfg.DataDir)
@@ -590,7 +590,7 @@ type sighting struct {
 
 // findIncumbent checks whether the member that this node would replace is still running at another address, and returns
 // that address or "".
-func (s *starter) findIncumbent(ctx context.Context, f start.Facts) string {
+func (s *starter) findIncumbent(ctx context.Context, f decide.Facts) string {
 	if !f.Settings.SelfHeal {
 		return ""
 	}

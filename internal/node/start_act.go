@@ -15,25 +15,25 @@ import (
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
-	"redoubt/internal/node/start"
+	"redoubt/internal/node/start/decide"
 	"redoubt/raftnode"
 )
 
 // act carries out a decision. It returns nil if the data directory is ready to be opened, or notYet if the startup loop
 // must repeat.
-func (s *starter) act(ctx context.Context, d start.Decision) error {
+func (s *starter) act(ctx context.Context, d decide.Decision) error {
 	switch d.Action {
-	case start.Resume:
+	case decide.Resume:
 		return s.resume(d.Alone)
-	case start.Found:
+	case decide.Found:
 		s.cfg.existing = false
 		s.cfg.clusterID = d.ClusterID
 		return s.loadRedis(ctx)
-	case start.Join, start.TakePlace:
+	case decide.Join, decide.TakePlace:
 		return s.enter(ctx, d)
-	case start.Recover:
+	case decide.Recover:
 		return s.recover(ctx)
-	case start.Wait:
+	case decide.Wait:
 		if d.Reason.IsRoutine() {
 			return notYet{routine{s.explain(d)}}
 		}
@@ -67,8 +67,8 @@ func (s *starter) loadRedis(ctx context.Context) error {
 
 // enter joins an existing cluster or replaces one of its members. It persists a new incarnation, waits for the cluster
 // to admit it, and only then sets the directory's old contents aside.
-func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
-	if d.Admission == start.ByLeader || d.Action == start.Join {
+func (s *starter) enter(ctx context.Context, d decide.Decision) (err error) {
+	if d.Admission == decide.ByLeader || d.Action == decide.Join {
 		if err := datadir.CheckRoom(s.cfg.env().FS, s.cfg.DataDir, uint64(max(s.cfg.MinFreeDisk, 0))); err != nil {
 			return notYet{err}
 		}
@@ -93,7 +93,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	if !s.given.onlyJoins() { // the next start checks the configured ID against the directory
 		place.FounderID = cmp.Or(place.FounderID, s.given.ID)
 	}
-	if d.Admission == start.Vacant {
+	if d.Admission == decide.Vacant {
 		place.Vacant = d.Member.ID
 	}
 	place.Members, err = s.admission(ctx, d, incarnation)
@@ -101,7 +101,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 		return err
 	}
 	witness := s.survey.answerOf(d.Peer)
-	if d.Peer.State == start.Unclear { // a node that failed to inherit the quarantine would lift it for everyone
+	if d.Peer.State == decide.Unclear { // a node that failed to inherit the quarantine would lift it for everyone
 		cluster, _ := raftnode.StateCluster(place.Members) // TakePlace reports the error
 		witness = s.survey.memberOf(ctx, cluster)
 	}
@@ -117,7 +117,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 			zap.Error(s.found.Damage))
 	}
 	message := "joined"
-	if d.Action == start.TakePlace {
+	if d.Action == decide.TakePlace {
 		message = "joined under an existing member's id"
 	}
 	s.cfg.Logger.Info(message, zap.Uint64("id", dir.Identity().NodeID),
@@ -126,19 +126,19 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 }
 
 // admission requests admission if necessary, and returns a committed membership with a place for the incarnation.
-func (s *starter) admission(ctx context.Context, d start.Decision, incarnation uint64) (members []byte, err error) {
+func (s *starter) admission(ctx context.Context, d decide.Decision, incarnation uint64) (members []byte, err error) {
 	witness := s.survey.answerOf(d.Peer)
 	seeds := s.survey.seeds(d.Peer)
 	// Do not wait for a leader that needs our vote.
-	if directoryFacts(s.found).Condition == start.Suspect && s.recovery == nil && !s.mayBeReplaced() {
+	if directoryFacts(s.found).Condition == decide.Suspect && s.recovery == nil && !s.mayBeReplaced() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, s.began.Add(resumeWait+2*s.cfg.ElectionTimeout))
 		defer cancel()
 	}
 	switch {
-	case d.Admission == start.Committed, d.Admission == start.Vacant:
+	case d.Admission == decide.Committed, d.Admission == decide.Vacant:
 		return witness.Membership, nil
-	case d.Admission == start.ByOperator:
+	case d.Admission == decide.ByOperator:
 		lost := &raftnode.WipedError{
 			NodeID:      d.Member.ID,
 			Incarnation: incarnation,
@@ -150,7 +150,7 @@ func (s *starter) admission(ctx context.Context, d start.Decision, incarnation u
 		}
 		err = fmt.Errorf("the cluster version is too low for healing: send RAFT REPLACE %d %016x to another node",
 			d.Member.ID, incarnation)
-	case d.Admission == start.ByLeader:
+	case d.Admission == decide.ByLeader:
 		claim := healing.Claim{
 			Cluster: witness.ClusterID,
 			Member:  d.Member.ID,
@@ -188,29 +188,29 @@ func (s *starter) cause() healing.Cause {
 	return healing.Lost
 }
 
-// explain turns a decision's reason into an error for the operator, adding details that start.Facts omits.
-func (s *starter) explain(d start.Decision) error {
+// explain turns a decision's reason into an error for the operator, adding details that decide.Facts omits.
+func (s *starter) explain(d decide.Decision) error {
 	a := s.survey.answerOf(d.Peer)
 	text := strings.ReplaceAll(string(d.Reason), "{peer}", a.Addr)
 	_, unreadable := s.survey.view(a)
 	switch {
-	case d.Reason == start.Occupied:
+	case d.Reason == decide.Occupied:
 		text = fmt.Sprintf("node %d still runs with its data at %s, or did within the last %v: %s",
 			d.Member.ID, s.incumbent.addr, incumbentGrace*s.cfg.ElectionTimeout, text)
-	case d.Reason == start.IsCopy:
+	case d.Reason == decide.IsCopy:
 		text = fmt.Sprintf("the installation was %q, and is now %q: %s", *s.found.Identity.Installation,
 			s.cfg.Installation, text)
-	case d.Reason == start.ArchiveObjects && s.cfg.replacesRedis() && s.archive == start.ArchiveUnknown:
+	case d.Reason == decide.ArchiveObjects && s.cfg.replacesRedis() && s.archive == decide.ArchiveUnknown:
 		text = "the archive may have newer data than Redis's files: " + s.archiveWhy.Error()
-	case d.Reason == start.ArchiveObjects:
+	case d.Reason == decide.ArchiveObjects:
 		text = s.archiveWhy.Error()
-	case a.Waiting != "" && (a.State == inquiry.Loading || d.Reason == start.NoLeader):
+	case a.Waiting != "" && (a.State == inquiry.Loading || d.Reason == decide.NoLeader):
 		text = a.Addr + " reports: " + a.Waiting
 	case a.Err != nil:
 		text = fmt.Sprintf("%s (%s is %s: %v)", text, a.Addr, a.State, a.Err)
 	case errors.As(unreadable, new(*raftnode.VersionError)):
 		text = a.Addr + " reports: " + unreadable.Error()
-	case d.Reason == start.NoCluster && s.settings.HasSeeds:
+	case d.Reason == decide.NoCluster && s.settings.HasSeeds:
 		text += ": Config.Join has to name one"
 	}
 	if s.found.Damage != nil {
@@ -219,25 +219,25 @@ func (s *starter) explain(d start.Decision) error {
 	return errors.New(text)
 }
 
-func (s *starter) refusal(d start.Decision) error {
+func (s *starter) refusal(d decide.Decision) error {
 	id := s.found.Identity
 	switch {
-	case d.Reason == start.Removed:
+	case d.Reason == decide.Removed:
 		return s.removal(d)
-	case d.Reason == start.Stale:
+	case d.Reason == decide.Stale:
 		return &raftnode.ReplacedError{
 			NodeID:      cmp.Or(id.NodeID, s.settings.FounderID),
 			Incarnation: id.Incarnation,
 			Peer:        s.survey.answerOf(d.Peer).NodeID,
 			Detail:      s.explain(d).Error(),
 		}
-	case d.Reason == start.OnlyCopy && s.found.Damage != nil:
+	case d.Reason == decide.OnlyCopy && s.found.Damage != nil:
 		return s.found.Damage
 	}
 	return s.explain(d)
 }
 
-func (s *starter) removal(d start.Decision) error {
+func (s *starter) removal(d decide.Decision) error {
 	witness := s.survey.answerOf(d.Peer)
 	err := &raftnode.RemovedError{
 		NodeID: cmp.Or(s.found.Identity.NodeID, s.settings.FounderID),

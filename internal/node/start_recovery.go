@@ -12,8 +12,8 @@ import (
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/logins"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/recovery"
 	"redoubt/internal/storage/damage"
 	"redoubt/internal/system/clock"
 )
@@ -98,10 +98,10 @@ func (s *starter) newRecoverer() *recoverer {
 // readLogins reads what the directory knows about logins, if it could be described and a rewind may ask for that.
 func (s *starter) readLogins() {
 	isRewind := s.recovery != nil && s.recovery.Source.IsEarlierState()
-	var found recovery.Logins
+	var found offline.Logins
 	if s.described.Copy.Last != 0 {
 		var err error
-		if found, err = recovery.ReadLogins(s.offline, isRewind); err != nil && isRewind {
+		if found, err = offline.ReadLogins(s.offline, isRewind); err != nil && isRewind {
 			s.cfg.Logger.Warn("the newest logins of this node cannot be read", zap.Error(oneline.Error(err)))
 		}
 	}
@@ -112,7 +112,7 @@ func (s *starter) newestLogins() *logins.Set { return s.logins.Load().Newest }
 
 // newResponder returns what responds to questions while the node waits.
 func (s *starter) newResponder() inquiry.Responder {
-	s.logins.Store(new(recovery.Logins))
+	s.logins.Store(new(offline.Logins))
 	return inquiry.Responder{
 		CheckSource: s.cfg.checkSource,
 		Logins:      s.newestLogins,

@@ -13,15 +13,15 @@ import (
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
-	"redoubt/internal/node/start"
+	"redoubt/internal/node/start/decide"
 	"redoubt/raftnode"
 )
 
-// survey queries every address known to a starting node and converts the answers into start.Peer facts.
+// survey queries every address known to a starting node and converts the answers into decide.Peer facts.
 type survey struct {
 	cfg      *Config
 	founders map[uint64]string // unlike cfg.Cluster, also set on a node that only joins
-	settings start.Settings
+	settings decide.Settings
 	agent    *inquiry.Agent
 	client   *join.Client
 
@@ -33,7 +33,7 @@ type survey struct {
 
 	// The results of the last round, as parallel slices.
 	answers []inquiry.Answer
-	peers   []start.Peer
+	peers   []decide.Peer
 }
 
 // reliesOnSeeds reports whether the node neither bootstraps nor heals, and so joins whichever cluster its seeds belong
@@ -57,7 +57,7 @@ func (v *survey) add(addrs ...string) {
 
 // ask runs a survey round. If the answers name further members, it runs a second round that includes them, because one
 // of them may be the leader and know a newer membership.
-func (v *survey) ask(ctx context.Context, limit time.Duration) []start.Peer {
+func (v *survey) ask(ctx context.Context, limit time.Duration) []decide.Peer {
 	v.round(ctx, limit)
 	before := len(v.known)
 	for _, p := range v.peers {
@@ -74,7 +74,7 @@ func (v *survey) ask(ctx context.Context, limit time.Duration) []start.Peer {
 	return v.peers
 }
 
-func (v *survey) isSelf(m start.Member) bool { return m.Addr == v.settings.Addr }
+func (v *survey) isSelf(m decide.Member) bool { return m.Addr == v.settings.Addr }
 
 // round asks the known members, the seeds and the nodes that have dialled this one, and replaces answers and peers.
 func (v *survey) round(ctx context.Context, limit time.Duration) {
@@ -104,14 +104,14 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 		}
 	}
 	v.answers = slices.DeleteFunc(v.answers, func(a inquiry.Answer) bool { return a.Self })
-	v.peers = make([]start.Peer, len(v.answers))
+	v.peers = make([]decide.Peer, len(v.answers))
 	hasData := map[string]bool{}
 	for i, a := range v.answers {
 		p := v.describe(a)
 		if v.isOnlyEvidence(p, dialled[a.Addr]) {
-			p = start.Peer{Addr: p.Addr, FounderID: p.FounderID, Seed: p.Seed, State: start.HasData}
+			p = decide.Peer{Addr: p.Addr, FounderID: p.FounderID, Seed: p.Seed, State: decide.HasData}
 		}
-		if p.State == start.HasData || p.State == start.Running {
+		if p.State == decide.HasData || p.State == decide.Running {
 			hasData[a.Addr] = true
 		}
 		v.peers[i] = p
@@ -120,14 +120,14 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 }
 
 // isOnlyEvidence reports whether a peer shows that a cluster exists, although its answer must not be acted on.
-func (v *survey) isOnlyEvidence(p start.Peer, hasDialled bool) bool {
+func (v *survey) isOnlyEvidence(p decide.Peer, hasDialled bool) bool {
 	// A node that dialled us may have been looking for the previous owner of our address. It represents our cluster
 	// only if its membership lists us.
 	if !p.Seed && !slices.Contains(v.known, p.Addr) && !slices.ContainsFunc(p.View.Members, v.isSelf) {
-		return p.State != start.Blank
+		return p.State != decide.Blank
 	}
 	// An initial member must not bootstrap just because a peer with data has gone silent.
-	isSilent := p.State == start.Absent || p.State == start.Unclear
+	isSilent := p.State == decide.Absent || p.State == decide.Unclear
 	return isSilent && v.settings.FounderID != 0 && (v.hadData[p.Addr] || hasDialled)
 }
 
@@ -141,7 +141,7 @@ func (v *survey) isMisdirected(a inquiry.Answer) bool {
 		return history.IsStranger(v.cfg.Installation, a.Installation) || areSiblings(a.Addr, a.RaftAddr)
 	}
 	id := v.initialMemberAt(a)
-	// A different list of initial members is reported separately, as start.PeerDiffers.
+	// A different list of initial members is reported separately, as decide.PeerDiffers.
 	return id != 0 && id != a.NodeID && maps.Equal(a.Founders, v.cfg.Cluster)
 }
 
@@ -165,22 +165,22 @@ func (v *survey) initialMemberAt(a inquiry.Answer) uint64 {
 	return 0
 }
 
-var peerStates = map[inquiry.State]start.State{
-	inquiry.Absent:        start.Absent,
-	inquiry.Unreachable:   start.Absent,
-	inquiry.Silent:        start.Unclear,
-	inquiry.Unclear:       start.Unclear,
-	inquiry.Incompatible:  start.HasData,
-	inquiry.Empty:         start.Blank,
-	inquiry.Bad:           start.HasData,
-	inquiry.Loading:       start.HasData,
-	inquiry.Bootstrapping: start.Bootstrapping,
-	inquiry.Member:        start.Running,
+var peerStates = map[inquiry.State]decide.State{
+	inquiry.Absent:        decide.Absent,
+	inquiry.Unreachable:   decide.Absent,
+	inquiry.Silent:        decide.Unclear,
+	inquiry.Unclear:       decide.Unclear,
+	inquiry.Incompatible:  decide.HasData,
+	inquiry.Empty:         decide.Blank,
+	inquiry.Bad:           decide.HasData,
+	inquiry.Loading:       decide.HasData,
+	inquiry.Bootstrapping: decide.Bootstrapping,
+	inquiry.Member:        decide.Running,
 }
 
-// describe reduces an answer to what start.Decide needs.
-func (v *survey) describe(a inquiry.Answer) start.Peer {
-	p := start.Peer{
+// describe reduces an answer to what decide.Decide needs.
+func (v *survey) describe(a inquiry.Answer) decide.Peer {
+	p := decide.Peer{
 		Addr:        a.Addr,
 		Seed:        a.ClientPort,
 		State:       peerStates[a.State],
@@ -189,16 +189,16 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 		Supersedes:  supersedes(a, v.own),
 		Quarantined: a.Quarantine != nil,
 		Met:         slices.Collect(maps.Keys(a.Met)),
-		Archive:     start.Archive(max(slices.Index(archiveNames, a.Archive), 0)),
+		Archive:     decide.Archive(max(slices.Index(archiveNames, a.Archive), 0)),
 	}
 	p.FounderID = v.initialMemberAt(a)
 	switch p.State {
-	case start.Running:
+	case decide.Running:
 		view, err := v.view(a)
 		if err != nil { // the cluster may have a newer version than this build
-			p.State = start.Unclear
+			p.State = decide.Unclear
 			if v.settings.FounderID != 0 {
-				p.State = start.HasData
+				p.State = decide.HasData
 			}
 		}
 		p.View = view
@@ -211,7 +211,7 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 
 // isForeign reports whether a running member belongs to another installation, or to another shard of this one.
 // Configuration changes roll out node by node, so lists of initial members count as foreign only if they are disjoint.
-func (v *survey) isForeign(a inquiry.Answer, view start.View) bool {
+func (v *survey) isForeign(a inquiry.Answer, view decide.View) bool {
 	if history.IsStranger(v.cfg.Installation, a.Installation) {
 		return true
 	}
@@ -227,12 +227,12 @@ func (v *survey) isForeign(a inquiry.Answer, view start.View) bool {
 	return true
 }
 
-func (v *survey) view(a inquiry.Answer) (start.View, error) {
+func (v *survey) view(a inquiry.Answer) (decide.View, error) {
 	roster, err := raftnode.DecodeRoster(a.Membership)
 	if err != nil {
-		return start.View{}, err
+		return decide.View{}, err
 	}
-	view := start.View{
+	view := decide.View{
 		Index:     a.Index,
 		Timeline:  a.Timeline,
 		LastID:    roster.LastID,
@@ -241,13 +241,13 @@ func (v *survey) view(a inquiry.Answer) (start.View, error) {
 		Bars:      roster.Ledger.IsRemoved(v.settings.FounderID, v.settings.Addr),
 	}
 	for _, m := range roster.Members {
-		view.Members = append(view.Members, start.Member{ID: m.ID, Addr: m.RaftAddr, Incarnation: m.Incarnation})
+		view.Members = append(view.Members, decide.Member{ID: m.ID, Addr: m.RaftAddr, Incarnation: m.Incarnation})
 	}
 	return view, nil
 }
 
 // answerOf returns the answer from which p was derived in the last round, or zero if p is nil.
-func (v *survey) answerOf(p *start.Peer) inquiry.Answer {
+func (v *survey) answerOf(p *decide.Peer) inquiry.Answer {
 	for i := range v.peers {
 		if p == &v.peers[i] {
 			return v.answers[i]
@@ -269,8 +269,8 @@ func (v *survey) memberOf(ctx context.Context, cluster uint64) inquiry.Answer {
 
 // seeds returns client addresses for a peer's cluster. Advertised addresses come last, because they may only be
 // reachable from another network.
-func (v *survey) seeds(of *start.Peer) []string {
-	if of.State != start.Running {
+func (v *survey) seeds(of *decide.Peer) []string {
+	if of.State != decide.Running {
 		return v.cfg.Join
 	}
 	var given, direct, advertised []string

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redoubt/internal/node/inquiry"
-	"redoubt/internal/node/start"
+	"redoubt/internal/node/start/decide"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
 )
@@ -27,14 +27,14 @@ func TestSilenceDoesNotUndoWhatAPeerHasShown(t *testing.T) {
 	t.Parallel()
 	agent, _ := listenWithDesk(t, inquiry.Answer{State: inquiry.Empty})
 	peer, port := listenWithDesk(t, inquiry.Answer{State: inquiry.Bad})
-	v := &survey{cfg: &Config{}, settings: start.Settings{FounderID: 1}, agent: agent}
+	v := &survey{cfg: &Config{}, settings: decide.Settings{FounderID: 1}, agent: agent}
 	v.add(port.Addr().String())
 	for i, c := range []struct {
 		says inquiry.State
-		want start.State
+		want decide.State
 	}{
-		{inquiry.Bad, start.HasData}, {"nonsense", start.HasData}, {"nonsense", start.HasData},
-		{inquiry.Empty, start.Blank}, {"nonsense", start.Unclear},
+		{inquiry.Bad, decide.HasData}, {"nonsense", decide.HasData}, {"nonsense", decide.HasData},
+		{inquiry.Empty, decide.Blank}, {"nonsense", decide.Unclear},
 	} {
 		peer.Set(inquiry.Answer{State: c.says})
 		if got := v.ask(t.Context(), time.Minute)[0].State; got != c.want {
@@ -49,7 +49,7 @@ func TestAddressOfAnotherShardIsForeign(t *testing.T) {
 	v := &survey{
 		cfg:      &Config{},
 		founders: map[uint64]string{1: "home-0:1"},
-		settings: start.Settings{Addr: "home-1:1", SelfHeal: true},
+		settings: decide.Settings{Addr: "home-1:1", SelfHeal: true},
 	}
 	for founder, want := range map[string]bool{"home-0:1": false, "shard-0:1": true} {
 		members, err := raftnode.InitialMembership(1, []raftnode.Member{{ID: 1, RaftAddr: founder}})
@@ -92,10 +92,10 @@ func TestWaitNamesNewerVersion(t *testing.T) {
 	agent, _ := listenWithDesk(t, inquiry.Answer{State: inquiry.Empty})
 	_, port := listenWithDesk(t, inquiry.Answer{State: inquiry.Member, Membership: []byte(`{"version":99}`)})
 	var s starter
-	s.survey = &survey{cfg: &Config{}, settings: start.Settings{FounderID: 1}, agent: agent}
+	s.survey = &survey{cfg: &Config{}, settings: decide.Settings{FounderID: 1}, agent: agent}
 	s.survey.add(port.Addr().String())
 	peers := s.survey.ask(t.Context(), time.Minute)
-	reason := s.explain(start.Decision{Reason: start.PeerHasData, Peer: &peers[0]}).Error()
+	reason := s.explain(decide.Decision{Reason: decide.PeerHasData, Peer: &peers[0]}).Error()
 	if !strings.Contains(reason, "the cluster is at version 99") {
 		t.Error(reason)
 	}

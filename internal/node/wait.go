@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
-	"redoubt/internal/node/recovery"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/node/request"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode"
@@ -62,7 +62,7 @@ func (n *Node) LastWrite(after uint64) uint64 {
 	first, _ := n.log.FirstIndex() // both are in memory
 	last, _ := n.log.LastIndex()
 	after = max(after, first-1)
-	return max(recovery.LastLogged(n.log, after, last).Index, after)
+	return max(offline.LastLogged(n.log, after, last).Index, after)
 }
 
 // PaceBulk is bulk.Budget.Take.

@@ -98,9 +98,9 @@ type Answer struct {
 	ArchiveAt    string `json:"archive_at,omitempty"`
 	ArchiveOwner string `json:"archive_owner,omitempty"`
 	// Known has the Raft addresses at which a starting node has found or expects the other members.
-	Known []string `json:"known,omitempty"`
-	ArchiveForks bool   `json:"archive_forks,omitempty"`
-	FreeBytes    uint64 `json:"free_bytes,omitempty"`
+	Known        []string `json:"known,omitempty"`
+	ArchiveForks bool     `json:"archive_forks,omitempty"`
+	FreeBytes    uint64   `json:"free_bytes,omitempty"`
 }
 
 // Roster decodes Membership. It is zero if that is missing or unreadable.

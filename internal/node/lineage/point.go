@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
-	"redoubt/internal/node/recovery"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/restorepoint"
 )
@@ -56,7 +56,7 @@ func (a Archive) Point(ctx context.Context, keys Keys, head archive.Outline, at 
 	if err != nil {
 		return p, err
 	}
-	err = recovery.CheckReplay(ctx, h, index, checkedLogMax)
+	err = offline.CheckReplay(ctx, h, index, checkedLogMax)
 	if damaged, ok := errors.AsType[*archive.LastGoodError](err); ok && wantsLast {
 		at = damaged.Good.Time
 		index = damaged.Good.Index
@@ -68,7 +68,7 @@ func (a Archive) Point(ctx context.Context, keys Keys, head archive.Outline, at 
 		Kind:    history.FromArchive,
 		Cluster: uint64(line),
 		Index:   index,
-		Time:    recovery.LastArchived(ctx, h, index, at.UnixMilli()),
+		Time:    offline.LastArchived(ctx, h, index, at.UnixMilli()),
 	}
 	p.Bytes, err = h.Sample(ctx, index)
 	return p, err
@@ -140,9 +140,9 @@ func inTimes(err error) error {
 // RestoreStep restores the source of a step into the empty directory opts.Root. If the choice restores all shards
 // together, it first agrees on the restore points.
 func RestoreStep(
-	ctx context.Context, opts recovery.Options, keys Keys, all []Archive, c history.Choice, step history.Step,
+	ctx context.Context, opts offline.Options, keys Keys, all []Archive, c history.Choice, step history.Step,
 ) error {
-	target := recovery.Target{Line: archive.ClusterID(step.Source.Cluster), Before: step.Source.Index + 1}
+	target := offline.Target{Line: archive.ClusterID(step.Source.Cluster), Before: step.Source.Index + 1}
 	own := all[slices.IndexFunc(all, func(a Archive) bool { return a.Shard == step.Shard })]
 	if err := own.checkKeys(ctx, keys, target.Line); err != nil {
 		return err
@@ -156,7 +156,7 @@ func RestoreStep(
 		target, err = agreedTarget(ctx, opts, keys, all, c, shard.ID(step.Shard), target)
 	}
 	if err == nil {
-		_, err = recovery.RestoreArchive(ctx, opts, reader, target, nil)
+		_, err = offline.RestoreArchive(ctx, opts, reader, target, nil)
 	}
 	return err
 }
@@ -164,9 +164,9 @@ func RestoreStep(
 // agreedTarget adjusts a shard's target so that all restored shards agree on the outcome of every slot move. Each shard
 // computes the same restore points, regardless of the order in which they are restored.
 func agreedTarget(
-	ctx context.Context, opts recovery.Options, keys Keys, all []Archive, c history.Choice, id shard.ID,
-	target recovery.Target,
-) (none recovery.Target, _ error) {
+	ctx context.Context, opts offline.Options, keys Keys, all []Archive, c history.Choice, id shard.ID,
+	target offline.Target,
+) (none offline.Target, _ error) {
 	readers := map[shard.ID]*archive.Reader{}
 	for _, a := range all {
 		reader, err := archive.OpenReader(ctx, a.Store, keys.Identities)
@@ -180,7 +180,7 @@ func agreedTarget(
 		})
 		readers[shard.ID(a.Shard)] = reader.Only(lines.Clusters())
 	}
-	cuts, _, err := recovery.FindRestorePointsIn(ctx, opts, opts.Root, readers, time.UnixMilli(c.At))
+	cuts, _, err := offline.FindRestorePointsIn(ctx, opts, opts.Root, readers, time.UnixMilli(c.At))
 	own, isPart := cuts[id]
 	switch {
 	case errors.Is(err, restorepoint.ErrNoSharding) && id == shard.Home:
@@ -194,5 +194,5 @@ func agreedTarget(
 			"entries have to be left out. To accept that, run `redoubt restore --shard %d` on one initial member",
 			own.Start-own.Last, id)
 	}
-	return recovery.Target{Line: own.Line, Before: own.Last + 1}, nil
+	return offline.Target{Line: own.Line, Before: own.Last + 1}, nil
 }

@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/start"
+	"redoubt/internal/node/start/decide"
 	"redoubt/internal/shard"
 )
 
@@ -30,22 +30,22 @@ type Watch struct {
 	AskHome func(context.Context) (shard.Map, error)
 	Clock   func() time.Duration // monotonic
 
-	state    start.Archive
+	state    decide.Archive
 	why      error
 	nextLook time.Duration
 }
 
-// Look returns the state of the archive, and an explanation unless that is start.ArchiveClean. It may be called as often
+// Look returns the state of the archive, and an explanation unless that is decide.ArchiveClean. It may be called as often
 // as the caller likes.
-func (w *Watch) Look(ctx context.Context) (state start.Archive, why error) {
-	if w.state == start.ArchiveUsed && w.Clock() < w.nextLook {
+func (w *Watch) Look(ctx context.Context) (state decide.Archive, why error) {
+	if w.state == decide.ArchiveUsed && w.Clock() < w.nextLook {
 		return w.state, w.why
 	}
 	id, state, err := w.identify(ctx)
-	if state == start.ArchiveUsed {
+	if state == decide.ArchiveUsed {
 		err = cmp.Or(err, w.describeHistory(ctx, id))
 	}
-	if state != start.ArchiveUnknown || w.state != start.ArchiveUsed { // an outage does not undo the evidence
+	if state != decide.ArchiveUnknown || w.state != decide.ArchiveUsed { // an outage does not undo the evidence
 		w.state = state
 	}
 	w.why = oneline.Error(err)
@@ -54,12 +54,12 @@ func (w *Watch) Look(ctx context.Context) (state start.Archive, why error) {
 }
 
 // identify finds out whether there was an earlier cluster, and which shard it was.
-func (w *Watch) identify(ctx context.Context) (shard.ID, start.Archive, error) {
+func (w *Watch) identify(ctx context.Context) (shard.ID, decide.Archive, error) {
 	switch {
 	case w.AskHome != nil:
 		return w.identifyShard(ctx)
 	case w.Location == nil:
-		return 0, start.ArchiveClean, nil
+		return 0, decide.ArchiveClean, nil
 	}
 	store := objectstore.Timed(w.Location)
 	found, err := archive.HasLines(ctx, store)
@@ -69,7 +69,7 @@ func (w *Watch) identify(ctx context.Context) (shard.ID, start.Archive, error) {
 		found = len(shards) > 0
 	}
 	if found {
-		return shard.Home, start.ArchiveUsed, nil
+		return shard.Home, decide.ArchiveUsed, nil
 	}
 	state, err := w.judgeEmpty(err)
 	return shard.Home, state, err
@@ -77,14 +77,14 @@ func (w *Watch) identify(ctx context.Context) (shard.ID, start.Archive, error) {
 
 // identifyShard implements identify for a shard other than the home shard. Its number was lost with its state, so it is
 // matched by address.
-func (w *Watch) identifyShard(ctx context.Context) (shard.ID, start.Archive, error) {
+func (w *Watch) identifyShard(ctx context.Context) (shard.ID, decide.Archive, error) {
 	home, silence := w.AskHome(ctx)
 	if silence != nil {
 		silence = fmt.Errorf("the home shard has not said whether these nodes were a shard before: %w", silence)
 	}
 	for _, s := range home.Shards {
 		if s.ID != shard.Home && !s.Joining && w.hasInitialMember(s.Peers) { // a joining shard has never had keys
-			return s.ID, start.ArchiveUsed, nil
+			return s.ID, decide.ArchiveUsed, nil
 		}
 	}
 	archives, err := outlineArchives(ctx, w.Location)
@@ -93,16 +93,16 @@ func (w *Watch) identifyShard(ctx context.Context) (shard.ID, start.Archive, err
 		switch listed := home.Shard(id); {
 		case id == shard.Home || !w.hasInitialMember(a.Lines.Heads().Members()):
 		case silence != nil:
-			return id, start.ArchiveUsed, silence
+			return id, decide.ArchiveUsed, silence
 		case id > home.LastID:
-			return id, start.ArchiveUsed, fmt.Errorf("these nodes were shard %d, which the home shard does not know, "+
+			return id, decide.ArchiveUsed, fmt.Errorf("these nodes were shard %d, which the home shard does not know, "+
 				"as after a restore to an earlier time. To bootstrap a new shard, move %s away", id, a.Store)
 		case listed != nil && !listed.Joining: // the map of a restored home shard may have older addresses
-			return id, start.ArchiveUsed, nil
+			return id, decide.ArchiveUsed, nil
 		}
 	}
 	if silence != nil {
-		return 0, start.ArchiveUnknown, silence
+		return 0, decide.ArchiveUnknown, silence
 	}
 	state, err := w.judgeEmpty(err)
 	return 0, state, err
@@ -113,15 +113,15 @@ func (w *Watch) hasInitialMember(addrs []string) bool {
 }
 
 // judgeEmpty returns the state after a listing that has found no history, or has failed.
-func (w *Watch) judgeEmpty(err error) (start.Archive, error) {
+func (w *Watch) judgeEmpty(err error) (decide.Archive, error) {
 	if dir, isDir := w.Location.(interface{ CheckWritable() error }); isDir && err == nil {
 		err = dir.CheckWritable()
 	}
 	if err != nil {
-		return start.ArchiveUnknown, fmt.Errorf("the archive %s cannot be listed, and may have an earlier cluster: %w",
+		return decide.ArchiveUnknown, fmt.Errorf("the archive %s cannot be listed, and may have an earlier cluster: %w",
 			w.Location, err)
 	}
-	return start.ArchiveClean, nil
+	return decide.ArchiveClean, nil
 }
 
 // describeHistory tells the operator what is left of a shard, and what to do about it.

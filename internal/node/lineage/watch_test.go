@@ -17,7 +17,7 @@ import (
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
-	"redoubt/internal/node/start"
+	"redoubt/internal/node/start/decide"
 	"redoubt/internal/shard"
 	"redoubt/internal/storage/atomicfile"
 )
@@ -96,11 +96,11 @@ func (l *line) write(times ...time.Time) {
 }
 
 // want checks what a new watch finds.
-func (s *site) want(state start.Archive, why string) {
+func (s *site) want(state decide.Archive, why string) {
 	s.Helper()
 	w := s.Watch
 	got, err := w.Look(s.Context())
-	if got != state || (err == nil) != (state == start.ArchiveClean) || !strings.Contains(fmt.Sprint(err), why) {
+	if got != state || (err == nil) != (state == decide.ArchiveClean) || !strings.Contains(fmt.Sprint(err), why) {
 		s.Errorf("got state %d and %v, want state %d and %q", got, err, state, why)
 	}
 }
@@ -109,16 +109,16 @@ var first = archive.Line{Cluster: 1, Created: minute(0)}
 
 func TestOnlyAnEmptyListingIsClean(t *testing.T) {
 	s := newSite(t)
-	s.want(start.ArchiveClean, "")
+	s.want(decide.ArchiveClean, "")
 	s.store.SetFault(func(objectstore.Op, string) error { return errors.New("denied") })
-	s.want(start.ArchiveUnknown, "denied")
+	s.want(decide.ArchiveUnknown, "denied")
 	s.store.SetFault(nil)
 	s.serve(2, first)
-	s.want(start.ArchiveUsed, "other shards")
+	s.want(decide.ArchiveUsed, "other shards")
 	s.begin(1, first)
 	must(0, s.store.Delete(t.Context(), "redoubt-archive.json"))
 	must(0, s.store.Delete(t.Context(), "lines/0000000000000001.json"))
-	s.want(start.ArchiveUsed, "has an earlier cluster")
+	s.want(decide.ArchiveUsed, "has an earlier cluster")
 }
 
 func TestUnwritableDirectoryIsNotClean(t *testing.T) {
@@ -135,9 +135,9 @@ func TestUnwritableDirectoryIsNotClean(t *testing.T) {
 	must(0, os.Chmod(mountPoint, 0o777))
 	t.Chdir(mountPoint) // only the owner may search its parents
 	s.Location = objectstore.Dir("archive")
-	s.want(start.ArchiveClean, "")
+	s.want(decide.ArchiveClean, "")
 	must(0, os.Chmod(mountPoint, 0o555))
-	s.want(start.ArchiveUnknown, "not mounted")
+	s.want(decide.ArchiveUnknown, "not mounted")
 }
 
 func TestShardAsksHome(t *testing.T) {
@@ -146,19 +146,19 @@ func TestShardAsksHome(t *testing.T) {
 	silence := errors.New("refused")
 	s.AskHome = func(context.Context) (shard.Map, error) { return home, silence }
 	s.serve(1, first, "home:1")
-	s.want(start.ArchiveUnknown, "home shard")
+	s.want(decide.ArchiveUnknown, "home shard")
 	silence = nil
-	s.want(start.ArchiveClean, "")
+	s.want(decide.ArchiveClean, "")
 	home = shard.Map{LastID: 2, Shards: []shard.Shard{{ID: 2, Peers: []string{"a:1"}}}}
-	s.want(start.ArchiveUsed, "SHARD REPAIR LOST 2")
+	s.want(decide.ArchiveUsed, "SHARD REPAIR LOST 2")
 	s.serve(2, archive.Line{Cluster: 2, Created: minute(1)}, "a:1")
-	s.want(start.ArchiveUsed, "shard-2")
+	s.want(decide.ArchiveUsed, "shard-2")
 	home.Shards = nil // the shard was removed
-	s.want(start.ArchiveClean, "")
+	s.want(decide.ArchiveClean, "")
 	home.LastID = 1
-	s.want(start.ArchiveUsed, "does not know")
+	s.want(decide.ArchiveUsed, "does not know")
 	silence = errors.New("refused")
-	s.want(start.ArchiveUsed, "home shard")
+	s.want(decide.ArchiveUsed, "home shard")
 }
 
 func TestOutageKeepsEvidence(t *testing.T) {
@@ -167,13 +167,13 @@ func TestOutageKeepsEvidence(t *testing.T) {
 	_, _ = s.Look(t.Context())
 	s.store.SetFault(func(objectstore.Op, string) error { return errors.New("denied") })
 	s.now += lookInterval
-	s.want(start.ArchiveUsed, "denied")
+	s.want(decide.ArchiveUsed, "denied")
 }
 
 func TestHistoryOfAnotherInstallation(t *testing.T) {
 	s := newSite(t)
 	s.serve(1, archive.Line{Cluster: 1, Created: minute(0), Installation: "production"}).write(minute(4))
-	s.want(start.ArchiveUsed, `belongs to the installation "production"`)
+	s.want(decide.ArchiveUsed, `belongs to the installation "production"`)
 	s.Installation = "production"
-	s.want(start.ArchiveUsed, history.FormatTime(minute(4).UnixMilli())+". Bring back")
+	s.want(decide.ArchiveUsed, history.FormatTime(minute(4).UnixMilli())+". Bring back")
 }

@@ -12,7 +12,7 @@ import (
 	"redoubt"
 	"redoubt/internal/interop/redisdata"
 	"redoubt/internal/node/datadir"
-	"redoubt/internal/node/recovery"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/system/failpoint"
 )
@@ -46,7 +46,7 @@ func (in *Instance) resolve() (source redisdata.Source, err error) {
 		return source, nil // the node waits for the directory or reports the error, and Confirm checks the files
 	}
 	defer func() { err = errors.Join(err, data.Close()) }()
-	lastWrite := func() (uint64, error) { return recovery.LastWrite(data, env.Boot()) }
+	lastWrite := func() (uint64, error) { return offline.LastWrite(data, env.Boot()) }
 	_ = data.ReadIdentity() // the node reports a damaged one
 	return in.dir.Resolve(data.Identity().Incarnation, lastWrite, in.settings.Config.Archive != "")
 }

@@ -14,8 +14,8 @@ import (
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/logins"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/recovery"
 	"redoubt/internal/shard"
 )
 
@@ -120,9 +120,9 @@ func (p *planner) addArchivedChanges(ctx context.Context, o *option, changes log
 		switch {
 		case err != nil:
 		case isKept:
-			found, err = recovery.ArchivedChanges(ctx, recovery.Options{}, h, o.keep.Durable+1)
+			found, err = offline.ArchivedChanges(ctx, offline.Options{}, h, o.keep.Durable+1)
 		default:
-			found, err = recovery.ArchivedChanges(ctx, recovery.Options{}, h, recovery.FirstSince(h, since))
+			found, err = offline.ArchivedChanges(ctx, offline.Options{}, h, offline.FirstSince(h, since))
 		}
 		for _, c := range found {
 			if isKept || c.Time > since.UnixMilli() {
@@ -153,10 +153,10 @@ func (p *planner) askForChanges(ctx context.Context, m member, after uint64) (in
 		return p.site.Nodes.Question(ctx, m.Answer, inquiry.Question{ChangesAfter: &after})
 	}
 	env := p.site.Env
-	opts := recovery.Options{FS: env.FS, Boot: env.Boot(), Rand: rand.Uint64, Root: p.site.Config.DataDir}
-	var found recovery.Logins
+	opts := offline.Options{FS: env.FS, Boot: env.Boot(), Rand: rand.Uint64, Root: p.site.Config.DataDir}
+	var found offline.Logins
 	err := keepOwner(opts.Root, func() (err error) {
-		found, err = recovery.ReadLogins(opts, false)
+		found, err = offline.ReadLogins(opts, false)
 		return err
 	})
 	return inquiry.ChangesAfter(after, found.Changes, found.First), err

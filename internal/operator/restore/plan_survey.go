@@ -17,8 +17,8 @@ import (
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/lineage"
+	"redoubt/internal/node/offline"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/recovery"
 	"redoubt/internal/operator/client"
 	"redoubt/internal/shard"
 	"redoubt/internal/system/osenv"
@@ -130,7 +130,7 @@ type surveyor struct {
 }
 
 // survey asks all nodes and reads the archive. local describes the local directory if the caller has opened it.
-func (site Site) survey(ctx context.Context, local *recovery.Description) (*scene, error) {
+func (site Site) survey(ctx context.Context, local *offline.Description) (*scene, error) {
 	s := &surveyor{Site: site, members: map[string]member{}, asked: map[string]string{}}
 	s.installation = site.Config.Installation
 	s.readArchives(ctx) // first, so that it is not ahead of the nodes that ship to it
@@ -253,9 +253,9 @@ func (s *surveyor) askKnown(ctx context.Context) {
 }
 
 // describeStopped reads the local directory, unless its node is running. An empty one counts only if no node answers.
-func (s *surveyor) describeStopped() *recovery.Description {
+func (s *surveyor) describeStopped() *offline.Description {
 	cfg := s.Config
-	opts := recovery.Options{FS: s.Env.FS, Boot: s.Env.Boot(), Rand: rand.Uint64, Root: cfg.DataDir}
+	opts := offline.Options{FS: s.Env.FS, Boot: s.Env.Boot(), Rand: rand.Uint64, Root: cfg.DataDir}
 	found, err := datadir.Inspect(opts.FS, opts.Root)
 	isLocal := func(m member) bool {
 		return m.RaftAddr == s.RaftAddr || m.data.Incarnation == found.Identity.Incarnation
@@ -264,10 +264,10 @@ func (s *surveyor) describeStopped() *recovery.Description {
 		found.Identity.NodeID == 0 && (len(s.members) > 0 || s.IsRemote) {
 		return nil
 	}
-	var d recovery.Description
+	var d offline.Description
 	if err == nil {
 		err = keepOwner(cfg.DataDir, func() (err error) {
-			d, err = recovery.Describe(opts, found, false)
+			d, err = offline.Describe(opts, found, false)
 			return err
 		})
 	}
@@ -279,7 +279,7 @@ func (s *surveyor) describeStopped() *recovery.Description {
 }
 
 // addLocal adds the stopped local node.
-func (s *surveyor) addLocal(d recovery.Description) {
+func (s *surveyor) addLocal(d offline.Description) {
 	a := inquiry.Answer{State: inquiry.Bad, Membership: d.Membership, Founders: s.Config.Cluster, Copy: &d.Copy}
 	a.RaftAddr = s.RaftAddr
 	for _, m := range a.Roster().Members {

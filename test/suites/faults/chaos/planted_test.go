@@ -86,13 +86,13 @@ var plantedBugs = []struct {
 	},
 	{
 		mutant: mutant.New("not-vacant", "a member that has lost its directory asks for admission",
-			mutant.Replace("internal/node/start/decide.go", "m.Incarnation == 0 && f.whoMet(m.ID) == nil",
+			mutant.Replace("internal/node/start/decide/decide.go", "m.Incarnation == 0 && f.whoMet(m.ID) == nil",
 				"(OLD || MUTANT)")),
 		symptom: `has exited with 1:(.*\n){1,8}.*was known as incarnation`,
 	},
 	{
 		mutant: mutant.New("silent-founder", "an empty founder waits for all other founders",
-			mutant.Replace("internal/node/start/decide.go", "p.State == Absent && isGiven", "OLD && !MUTANT")),
+			mutant.Replace("internal/node/start/decide/decide.go", "p.State == Absent && isGiven", "OLD && !MUTANT")),
 		symptom: `has started afresh|has left cluster`,
 	},
 	{

@@ -1,4 +1,4 @@
-package start
+package decide
 
 import "redoubt/internal/cluster/history"
 

@@ -1,4 +1,4 @@
-package recovery
+package offline
 
 import (
 	"cmp"

@@ -1,4 +1,4 @@
-// Package start decides what a node does at startup: resume, bootstrap a cluster, join one, replace a member, carry
+// Package decide says what a node does at startup: resume, bootstrap a cluster, join one, replace a member, carry
 // out a recovery, wait or refuse. Decide is a pure function. Package node gathers the Facts and acts on the Decision,
 // and its starter type describes the protocol.
 //
@@ -10,7 +10,7 @@
 //     incarnation, and only Found and Recover let a new one vote without a committed admission.
 //
 // See docs/internals/design/healing.md#startup for the safety argument.
-package start
+package decide
 
 import (
 	"slices"

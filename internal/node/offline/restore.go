@@ -1,4 +1,4 @@
-// Package recovery operates on the data directory of a stopped node.
+// Package offline operates on the data directory of a stopped node.
 //
 //	restore.go    restores a backup, and turns any state into a new cluster
 //	archive.go    restores and verifies an archive
@@ -11,7 +11,7 @@
 //	survivor.go   opens a stopped node's directory, and restores from it
 //	reserve.go    adds the other initial members to a restored cluster
 //	skip.go       skips a log entry that no node can execute
-package recovery
+package offline
 
 import (
 	"crypto/sha256"
