@@ -192,7 +192,7 @@ func (c Config) Check() error {
 	return err
 }
 
-// forStart returns the complete configuration for startup. It forbids creating a cluster until the starter decides to
+// forStart returns the complete configuration for startup. It forbids creating a cluster until package start decides to
 // bootstrap.
 func (c Config) forStart() (Config, error) {
 	if c.onlyJoins() {

@@ -10,7 +10,7 @@
 //	config.go, memory.go   configuration defaults, validation and memory budgets
 //	assemble.go            constructs and connects the components
 //	tasks.go               the list of background tasks
-//	start*.go, rival.go    the startup protocol: see starter
+//	prepare.go             connects the configuration to packages start and rival
 //	question.go            responds to the questions of a recovery plan
 //	healing.go             self-healing: see damageMarker
 //	halt.go                counts the lost commands for the halt message
@@ -34,14 +34,16 @@
 //	datadir      the data directory's lock, identity and files
 //	disk         monitors and reclaims disk space
 //	audit        detects damaged files
-//	start        the startup decision, as a pure function
+//	start        the startup protocol; start/decide is its decision, as a pure function
+//	recovery     carries out a recovery token
+//	rival        stops a cluster that another has replaced
 //	inquiry      queries other nodes during startup
 //	join         the join handshake
-//	lineage      finds and restores earlier clusters in the archive
+//	lineage      finds earlier and later clusters in the archive
 //	logins       keeps a rewind from reviving revoked logins
 //	quarantine   keeps a restored cluster from serving until it is replicated
 //	rollover     completes secret rotation and the switch to TLS
 //	backup       creates and reads backups
 //	archiver     ships the log and base snapshots to the archive
-//	recovery     offline restore and recovery
+//	offline      restores and inspects the directory of a stopped node
 package node

@@ -20,7 +20,6 @@ import (
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/start/decide"
 	"redoubt/internal/storage/damage"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
@@ -54,7 +53,7 @@ var errCorruptState = damage.Errorf("the state of this node is corrupt")
 //     two nodes cannot stop together, each relying on the other.
 //  3. Stop. The node fails its Raft group and the damageMarker writes a datadir.Mark. The error is wrapped in
 //     damage.Marked, which tells the daemon to restart.
-//  4. Claim. At startup (see starter) the node persists a new incarnation and sends a healing.Claim. The leader repeats
+//  4. Claim. At startup (see package start) the node persists a new incarnation and sends a healing.Claim. The leader repeats
 //     its checks, waits for the old incarnation to fall silent, and commits the replacement.
 //  5. Switch. datadir.Dir.TakePlace sets the old contents aside and installs the new identity. If a crash interrupts
 //     it, the next process to lock the directory completes the switch.
@@ -345,8 +344,8 @@ func (n *Node) probeLogin(ctx context.Context) error {
 		}
 	}
 	agent := inquiry.NewAsker(tcp)
-	v := survey{cfg: &n.cfg, answers: agent.Ask(ctx, inquiry.Round{Raft: others})}
-	seeds := v.seeds(&decide.Peer{State: decide.Running, ClusterID: n.id.ClusterID})
+	answers := agent.Ask(ctx, inquiry.Round{Raft: others})
+	seeds := inquiry.ClientAddrs(answers, n.id.ClusterID, n.cfg.JoinTLS != nil)
 	if len(seeds) == 0 {
 		return errNobodyToAsk
 	}
@@ -433,7 +432,7 @@ func (a auditor) run(ctx context.Context, stats *raftnode.Stats, found func(erro
 		}
 		start := time.Now()
 		failures := stats.SnapshotsFailed.Load() + stats.SnapshotsUndelivered.Load()
-		if failures == explained || decide.Before(restsUntil) {
+		if failures == explained || start.Before(restsUntil) {
 			continue
 		}
 		explained = failures

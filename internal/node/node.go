@@ -127,14 +127,14 @@ func (c Config) platform() platform {
 // A concurrent Close waits for Load, so that the directory is not unlocked while in use.
 func (n *Node) Load() error {
 	err := n.life.start(func() ([]task, error) {
-		if err := n.checkRivals(n.life.ctx); err != nil {
+		if err := n.rivals(n.identityCopy).Check(n.life.ctx); err != nil {
 			return nil, err
 		}
 		tasks, err := n.load()
 		if err != nil {
 			return nil, n.marker.loadFailed(n.space.Explain(err))
 		}
-		tasks = append(tasks, n.watchRivals, n.explainHalts)
+		tasks = append(tasks, n.rivals(n.ownCopy).Run, n.explainHalts)
 		if n.versions.beginBootstrap() {
 			tasks = append(tasks, n.versions.endBootstrap)
 		}

@@ -5,6 +5,7 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/offline"
 	"redoubt/internal/node/quarantine"
 	"redoubt/raftnode"
@@ -73,7 +74,7 @@ func (c Config) podMajority() int {
 	}
 	pods := 1
 	for _, seed := range c.Join {
-		if areSiblings(seed, c.RaftAdvertise) {
+		if inquiry.AreSiblings(seed, c.RaftAdvertise) {
 			pods++
 		}
 	}

@@ -36,7 +36,7 @@
 // A Copy describes a directory, an archived timeline or a backup, and Lost returns what keeping one would lose of
 // another. An intact copy is set aside only if that is nothing, or if a Consent covers it (see Copy.MayDiscard). The
 // operator consents by giving all nodes a Choice, and the cluster that they build stores it in its Descent. Package
-// node carries a Choice out: see its type recoverer.
+// node/recovery carries a Choice out.
 package history
 
 import "slices"

@@ -4,5 +4,5 @@
 //	watch.go       tells an empty node whether there was an earlier cluster
 //	succession.go  distinguishes a cluster's successor from a copy
 //	copies.go      describes the archives of all shards as the copies of a recovery plan
-//	point.go       finds the state of an archive at a time, and restores what the operator has chosen
+//	point.go       finds the state of an archive at a time
 package lineage

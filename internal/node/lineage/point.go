@@ -11,8 +11,6 @@ import (
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/offline"
-	"redoubt/internal/shard"
-	"redoubt/internal/shard/restorepoint"
 )
 
 // checkedLogMax is the size up to which a plan reads all of the log that a restore would replay, instead of a sample.
@@ -82,7 +80,7 @@ func (a Archive) findEntry(
 		chain = chain[1:]
 	}
 	line := chain[0]
-	if err := a.checkKeys(ctx, keys, line.Cluster); err != nil {
+	if err := a.CheckKeys(ctx, keys, line.Cluster); err != nil {
 		return 0, 0, err
 	}
 	var from uint64
@@ -115,8 +113,8 @@ func (a Archive) History(ctx context.Context, keys Keys, line archive.ClusterID,
 	return reader.HistoryFor(ctx, line, from)
 }
 
-// checkKeys returns an error if the node cannot decrypt a timeline, or could not encrypt its successor.
-func (a Archive) checkKeys(ctx context.Context, keys Keys, line archive.ClusterID) error {
+// CheckKeys returns an error if the node cannot decrypt a timeline, or could not encrypt its successor.
+func (a Archive) CheckKeys(ctx context.Context, keys Keys, line archive.ClusterID) error {
 	survey, err := archive.ReadSurvey(ctx, objectstore.Timed(a.Store), line)
 	switch {
 	case err != nil || !slices.Contains(survey.Encrypted, line):
@@ -135,64 +133,4 @@ func inTimes(err error) error {
 		return fmt.Errorf("%w. The last good state is that of --at %s", gap.Err, history.FormatAt(gap.Good.Time))
 	}
 	return err
-}
-
-// RestoreStep restores the source of a step into the empty directory opts.Root. If the choice restores all shards
-// together, it first agrees on the restore points.
-func RestoreStep(
-	ctx context.Context, opts offline.Options, keys Keys, all []Archive, c history.Choice, step history.Step,
-) error {
-	target := offline.Target{Line: archive.ClusterID(step.Source.Cluster), Before: step.Source.Index + 1}
-	own := all[slices.IndexFunc(all, func(a Archive) bool { return a.Shard == step.Shard })]
-	if err := own.checkKeys(ctx, keys, target.Line); err != nil {
-		return err
-	}
-	reader, err := archive.OpenReader(ctx, own.Store, keys.Identities)
-	if err != nil {
-		return err
-	}
-	opts.Now = func() time.Time { return time.UnixMilli(c.At) } // a future time selects the newest state
-	if c.At != 0 && len(all) > 1 {
-		target, err = agreedTarget(ctx, opts, keys, all, c, shard.ID(step.Shard), target)
-	}
-	if err == nil {
-		_, err = offline.RestoreArchive(ctx, opts, reader, target, nil)
-	}
-	return err
-}
-
-// agreedTarget adjusts a shard's target so that all restored shards agree on the outcome of every slot move. Each shard
-// computes the same restore points, regardless of the order in which they are restored.
-func agreedTarget(
-	ctx context.Context, opts offline.Options, keys Keys, all []Archive, c history.Choice, id shard.ID,
-	target offline.Target,
-) (none offline.Target, _ error) {
-	readers := map[shard.ID]*archive.Reader{}
-	for _, a := range all {
-		reader, err := archive.OpenReader(ctx, a.Store, keys.Identities)
-		if err != nil {
-			return none, err
-		}
-		i := slices.IndexFunc(c.Steps, func(s history.Step) bool { return s.Shard == a.Shard })
-		lines := slices.DeleteFunc(slices.Clone(a.Lines), func(line archive.Outline) bool {
-			isResult := !line.RestoredTo.IsZero() && line.RestoredTo.UnixMilli() == c.At
-			return isResult || i >= 0 && uint64(line.Cluster) != c.Steps[i].Source.Cluster
-		})
-		readers[shard.ID(a.Shard)] = reader.Only(lines.Clusters())
-	}
-	cuts, _, err := offline.FindRestorePointsIn(ctx, opts, opts.Root, readers, time.UnixMilli(c.At))
-	own, isPart := cuts[id]
-	switch {
-	case errors.Is(err, restorepoint.ErrNoSharding) && id == shard.Home:
-		return target, nil
-	case err != nil:
-		return none, fmt.Errorf("find states of all shards that agree: %w", err)
-	case !isPart:
-		return none, fmt.Errorf("the cluster had no shard %d at that time", id)
-	case own.Last < own.Start:
-		return none, fmt.Errorf("the archive of another shard lacks slots that this shard gave away, so %d log "+
-			"entries have to be left out. To accept that, run `redoubt restore --shard %d` on one initial member",
-			own.Start-own.Last, id)
-	}
-	return offline.Target{Line: own.Line, Before: own.Last + 1}, nil
 }

@@ -1,6 +1,6 @@
 // Package decide says what a node does at startup: resume, bootstrap a cluster, join one, replace a member, carry
-// out a recovery, wait or refuse. Decide is a pure function. Package node gathers the Facts and acts on the Decision,
-// and its starter type describes the protocol.
+// out a recovery, wait or refuse. Decide is a pure function. Package start gathers the Facts and acts on the
+// Decision, and describes the protocol.
 //
 // Two rules hold for all inputs:
 //

@@ -1,4 +1,49 @@
-package node
+// Package start runs the startup protocol, which ends when the node has a data directory that is safe to open.
+//
+// Under an orchestrator, a node gets the same flags every time it starts, so the flags cannot say whether this is the
+// cluster's first start. An empty directory may belong to a new cluster, to a new member, or to a member that lost its
+// volume, and a wrong guess loses data. Bootstrapping next to an existing cluster hides that cluster's writes behind an
+// empty one. Rejoining under the old identity breaks Raft, which assumes that a server never forgets its vote or its
+// log. The starter therefore looks for evidence before it acts, and maintains three invariants:
+//
+//   - A node never bootstraps a cluster if its directory, a peer or the archive shows an earlier one, or while the
+//     archive is unreachable. A node that self-heals also waits for the other initial members here. Any other goes
+//     ahead, so that an application can open its nodes one by one, and package raftnode delays the first election.
+//   - A node that lost its Raft state returns only as a new incarnation, which does not vote until it has received a
+//     state whose membership includes it.
+//   - Existing data is never deleted. It is set aside, and only after the cluster has admitted the new incarnation or
+//     the recovery has succeeded.
+//
+// An ordinary restart on a healthy directory skips the protocol (see decide.NeedsAnswers), unless the archive shows a
+// successor: if the directory is stale, peers reject it in the Raft handshake. In all other cases Run repeats these
+// steps:
+//
+//  1. Gather facts. The starter inspects the directory, surveys every address it knows (initial members, seeds, stored
+//     peers and nodes that recently dialled it) and, if it might bootstrap, reads the archive.
+//  2. Decide. decide.Decide is a pure function of those facts, so that tests can enumerate its inputs. The starter
+//     itself only does the I/O.
+//  3. Publish. The starter updates the answer that this node gives to the surveys of other starting nodes.
+//  4. Act (act.go). The node resumes, bootstraps, joins, replaces a member or builds a new cluster, all of which
+//     end the loop. If it has to wait, act returns notYet and the loop repeats after a backoff. A refusal is final.
+//
+// Self-healing initial members must agree on a cluster ID before Raft is available to them. The one with the lowest node
+// ID first listens for callersWait, in case members of an earlier cluster are dialling its address, and then proposes
+// an ID. Each initial member publishes the ID in step 3 and stores it only after the next survey has found no other.
+// Since publishing precedes surveying, at least one of two nodes with different IDs sees the other and waits.
+//
+// A crash at any point restarts the protocol from step 1. To join or replace a member, the node persists its new
+// incarnation before requesting admission. If it crashes or the reply is lost, it finds that incarnation in the
+// committed membership and continues from there (see datadir.Dir.TakePlace). A peer that becomes unreachable does not
+// cancel the evidence it has already given: the survey remembers that it had data.
+//
+// The starter and its survey are owned by one goroutine. Only the inquiry.Agent is shared, with the
+// goroutines that answer peers and clients, and it has its own mutex. The directory is not locked while the node waits,
+// so that tools such as `redoubt recover` can work on it. For that reason enter inspects it again after taking the
+// lock, and starts over if it has changed.
+//
+// See package recovery for tokens, node/healing.go for how a running node returns here, and package rival for the checks
+// that continue after startup.
+package start
 
 import (
 	"cmp"
@@ -18,149 +63,51 @@ import (
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
-	"redoubt/internal/node/join"
 	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/offline"
-	"redoubt/internal/node/oneline"
+	"redoubt/internal/node/recovery"
 	"redoubt/internal/node/start/decide"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
+	"redoubt/internal/system/clock"
 	"redoubt/internal/system/dirrequest"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
 )
 
 const (
-	// startBackoffMin and startBackoffMax bound the backoff between iterations of the startup loop.
-	startBackoffMin, startBackoffMax = 50 * time.Millisecond, 500 * time.Millisecond
-	// startReminder is how often an unchanged reason to wait is logged.
-	startReminder = time.Minute
+	// backoffMin and backoffMax bound the backoff between iterations of the startup loop.
+	backoffMin, backoffMax = 50 * time.Millisecond, 500 * time.Millisecond
+	// reminder is how often an unchanged reason to wait is logged.
+	reminder = time.Minute
 	// routineWait is how long the normal waits of a bootstrap may last before they are logged.
 	routineWait = 5 * time.Second
 )
 
-// Prepare runs the startup protocol (see starter), locks the data directory and listens for peers. Until Load is called
-// the node only relays clients to other nodes. It does not participate in Raft, so it neither votes nor acknowledges
-// entries.
-//
-// An initial member without SelfHeal waits for at most RequestTimeout, and then returns an error describing what it
-// was waiting for.
-func Prepare(cfg Config) (*Node, error) {
-	s, err := newStarter(cfg)
-	if err != nil {
-		return nil, errors.Join(err, cfg.closeListener())
-	}
-	s.settings.BoundedWait = !s.settings.SelfHeal && s.settings.FounderID != 0
-	return s.prepare(context.Background())
-}
-
-// PrepareContext is like Prepare, but waits until ctx ends.
-func PrepareContext(ctx context.Context, cfg Config) (*Node, error) {
-	s, err := newStarter(cfg)
-	if err != nil {
-		return nil, errors.Join(err, cfg.closeListener())
-	}
-	return s.prepare(ctx)
-}
-
-// Join joins the cluster reachable at seeds, which are client addresses, and creates the new member's data directory.
-// It does not listen on any port.
-func Join(ctx context.Context, cfg Config, seeds []string) error {
-	cfg.RaftAdvertise = cmp.Or(cfg.RaftAdvertise, cfg.Cluster[cfg.ID])
-	cfg.ID = 0
-	cfg.Cluster = nil
-	cfg.Join = seeds
-	s, err := newStarter(cfg)
-	if err != nil {
-		return err
-	}
-	s.settings.FounderID = 0 // even without seeds
-	if !s.needsAnswers() {
-		return nil
-	}
-	s.cfg.RaftListener = newLateListener(s.cfg)
-	peers, err := listenTCP(s.cfg)
-	if err != nil {
-		return err
-	}
-	err = s.run(ctx, peers)
-	return errors.Join(err, peers.Close())
-}
-
-// starter runs the startup protocol, which ends when the node has a data directory that is safe to open.
-//
-// Under an orchestrator, a node gets the same flags every time it starts, so the flags cannot say whether this is the
-// cluster's first start. An empty directory may belong to a new cluster, to a new member, or to a member that lost its
-// volume, and a wrong guess loses data. Bootstrapping next to an existing cluster hides that cluster's writes behind an
-// empty one. Rejoining under the old identity breaks Raft, which assumes that a server never forgets its vote or its
-// log. The starter therefore looks for evidence before it acts, and maintains three invariants:
-//
-//   - A node never bootstraps a cluster if its directory, a peer or the archive shows an earlier one, or while the
-//     archive is unreachable. A node that self-heals also waits for the other initial members here. Any other goes
-//     ahead, so that an application can open its nodes one by one, and package raftnode delays the first election.
-//   - A node that lost its Raft state returns only as a new incarnation, which does not vote until it has received a
-//     state whose membership includes it.
-//   - Existing data is never deleted. It is set aside, and only after the cluster has admitted the new incarnation or
-//     the recovery has succeeded.
-//
-// An ordinary restart on a healthy directory skips the protocol (see decide.NeedsAnswers), unless the archive shows a
-// successor: if the directory is stale, peers reject it in the Raft handshake. In all other cases run repeats these
-// steps:
-//
-//  1. Gather facts. The starter inspects the directory, surveys every address it knows (initial members, seeds, stored
-//     peers and nodes that recently dialled it) and, if it might bootstrap, reads the archive.
-//  2. Decide. decide.Decide is a pure function of those facts, so that tests can enumerate its inputs. The starter
-//     itself only does the I/O.
-//  3. Publish. The starter updates the answer that this node gives to the surveys of other starting nodes.
-//  4. Act (start_act.go). The node resumes, bootstraps, joins, replaces a member or builds a new cluster, all of which
-//     end the loop. If it has to wait, act returns notYet and the loop repeats after a backoff. A refusal is final.
-//
-// Self-healing initial members must agree on a cluster ID before Raft is available to them. The one with the lowest node
-// ID first listens for callersWait, in case members of an earlier cluster are dialling its address, and then proposes
-// an ID. Each initial member publishes the ID in step 3 and stores it only after the next survey has found no other.
-// Since publishing precedes surveying, at least one of two nodes with different IDs sees the other and waits.
-//
-// A crash at any point restarts the protocol from step 1. To join or replace a member, the node persists its new
-// incarnation before requesting admission. If it crashes or the reply is lost, it finds that incarnation in the
-// committed membership and continues from there (see datadir.Dir.TakePlace). A peer that becomes unreachable does not
-// cancel the evidence it has already given: the survey remembers that it had data.
-//
-// The starter and its survey are owned by the goroutine that calls Prepare. Only the inquiry.Agent is shared, with the
-// goroutines that answer peers and clients, and it has its own mutex. The directory is not locked while the node waits,
-// so that tools such as `redoubt recover` can work on it. For that reason enter inspects it again after taking the
-// lock, and starts over if it has changed.
-//
-// See recoverer for recovery tokens, healing.go for how a running node returns here, and rival.go for the checks that
-// continue after startup.
+// starter holds the state of the protocol.
 type starter struct {
-	given    Config // as passed by the application
-	cfg      Config // with defaults applied
+	cfg Config
+	Inspection
+	outcome  Outcome
 	settings decide.Settings
 	began    time.Time
 
 	agent   *inquiry.Agent
-	client  *join.Client
 	survey  *survey
 	lineage *lineage.Watch
-	keys    lineage.Keys
-	offline offline.Options
 
-	found      datadir.Findings
 	archive    decide.Archive
 	archiveWhy error  // see lineage.Watch.Look
 	newID      uint64 // see decide.Facts
 	announced  uint64
 	incumbent  sighting
 
-	choice         history.Choice
-	recovery       *history.Step // nil unless the node takes part in the choice
-	recoverer      *recoverer    // likewise
-	described      offline.Description
-	describedDir   *decide.Directory              // the state of the directory when it was described
-	logins         atomic.Pointer[offline.Logins] // of the described directory; the agent reads it
-	sawSuccessor   bool
-	successorBegan int64 // see decide.Facts
-	freeBytes      uint64
+	recoverer    *recovery.Recoverer // nil unless the node takes part in the choice
+	described    offline.Description
+	describedDir *decide.Directory              // the state of the directory when it was described
+	logins       atomic.Pointer[offline.Logins] // of the described directory; the agent reads it
+	sawSuccessor bool
+	freeBytes    uint64
 
 	waitsFor string
 	logged   string
@@ -173,86 +120,10 @@ type notYet struct{ error }
 // routine wraps a reason to wait that is expected in every bootstrap.
 type routine struct{ error }
 
-func newStarter(given Config) (*starter, error) {
-	if err := given.reserveInitialMembers(false); err != nil {
-		return nil, err
-	}
-	cfg, err := given.forStart()
-	if err != nil {
-		return nil, err
-	}
-	cfg.loadRollover()
-	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: rand.Uint64() | 1}
-	s.choice, _ = cfg.readChoice() // forStart has checked it
-	s.settings = decide.Settings{
-		HasSeeds: len(cfg.Join) > 0,
-		Learner:  cfg.Learner,
-		SelfHeal: cfg.SelfHeal,
-	}
-	if !given.onlyJoins() {
-		s.settings.FounderID = cfg.ID
-	}
-	if !cfg.SelfHeal && len(cfg.Cluster) > 0 {
-		s.newID = datadir.DerivedClusterID(cfg.Cluster, cfg.Installation)
-	}
-	return s, nil
-}
-
-func (s *starter) prepare(ctx context.Context) (*Node, error) {
-	needsAnswers := s.needsAnswers()
-	if s.recovery == nil {
-		s.successorBegan = s.findSuccessor(ctx)
-	}
-	if !needsAnswers && s.successorBegan == 0 {
-		if err := s.checkSeeds(ctx); err != nil {
-			return nil, errors.Join(err, s.cfg.closeListener())
-		}
-		return prepareOn(s.cfg.platform(), s.cfg)
-	}
-	if s.recovery != nil {
-		s.adoptRecoveredRole()
-	}
-	p := s.cfg.platform()
-	hasPeers := len(s.cfg.Cluster) > 1 || s.settings.HasSeeds || s.found.Identity.Others ||
-		s.recovery != nil && len(s.recovery.Members)+len(s.recovery.Unseen) > 1
-	peers, err := listen(p, &s.cfg, hasPeers)
-	if err != nil {
-		return nil, oneline.Error(errors.Join(fmt.Errorf("listen for peers: %w", err), s.cfg.closeListener()))
-	}
-	s.cfg.listenLate = false
-	p.listen = func(Config) (raftnode.Transport, error) { return peers, nil }
-	var n *Node
-	err = s.run(ctx, peers)
-	if err == nil {
-		n, err = prepareOn(p, s.cfg)
-	}
-	if err != nil {
-		_ = peers.Close() // prepareOn may have closed the listener
-	}
-	return n, oneline.Error(err)
-}
-
-// needsAnswers inspects the directory and reports whether the startup loop must run. It returns false if the inspection
-// fails, leaving the error to be reported when the directory is opened.
-func (s *starter) needsAnswers() bool {
-	var err error
-	s.found, err = datadir.Inspect(s.cfg.env().FS, s.cfg.DataDir)
-	if s.given.onlyJoins() && s.found.Identity.RestoredAlone() {
-		// Only warn: all pods of a StatefulSet share the same flags, including the pod that was restored.
-		s.cfg.Logger.Warn("this node joins no cluster: it was restored, and is the only member of a cluster "+
-			"of its own. Restore only one node, and start the others on empty directories",
-			zap.Strings("join", s.cfg.Join))
-	}
-	s.adoptChoice()
-	dir := s.directory()
-	dir.Requested = s.isDirRequested()
-	return err == nil && (s.recovery != nil || decide.NeedsAnswers(dir, s.settings))
-}
-
 // directory returns the value of decide.Facts.Dir.
 func (s *starter) directory() decide.Directory {
 	dir := directoryFacts(s.found)
-	dir.Foreign = s.ownCopy().IsCopyIn(s.cfg.Installation) && s.cfg.renamedFrom == nil
+	dir.Foreign = s.ownCopy().IsCopyIn(s.cfg.Installation) && s.RenamedFrom == nil
 	return dir
 }
 
@@ -263,7 +134,7 @@ func (s *starter) describeDirectory() (err error) {
 	if s.describedDir != nil && *s.describedDir == dir {
 		return nil
 	}
-	s.described, err = offline.Describe(s.offline, s.found, s.recovery != nil || s.mayBeReplaced())
+	s.described, err = offline.Describe(s.cfg.Offline, s.found, s.recovery != nil || s.mayBeReplaced())
 	s.describedDir = &dir
 	s.readLogins()
 	return err
@@ -279,16 +150,26 @@ func (s *starter) ownCopy() history.Copy {
 	if s.describedDir == nil && s.found.Condition != datadir.Empty {
 		c.Defect = "the node has yet to read it"
 	}
-	c.Holder.Addr = s.settings.Addr
+	c.Holder.Addr = s.cfg.RaftAdvertise
 	c.Installation = s.found.Identity.NameIn(s.cfg.Installation)
 	return c
 }
 
-// run is the startup loop. It returns nil once the data directory is ready to be opened.
-func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
-	if err := s.openAgent(peers.(*transport.TCP)); err != nil {
-		return err
+// Run is the startup loop. It returns once the data directory is ready to be opened.
+func Run(ctx context.Context, cfg Config, in Inspection, peers *transport.TCP) (Outcome, error) {
+	s := &starter{cfg: cfg, Inspection: in, settings: cfg.settings(), began: time.Now(), newID: rand.Uint64() | 1}
+	if !cfg.SelfHeal && len(cfg.Cluster) > 0 {
+		s.newID = datadir.DerivedClusterID(cfg.Cluster, cfg.Installation)
 	}
+	if s.recovery != nil {
+		s.adoptRecovery()
+	}
+	s.openAgent(peers)
+	err := s.run(ctx)
+	return s.outcome, err
+}
+
+func (s *starter) run(ctx context.Context) error {
 	var backoff await.Backoff
 	for {
 		err := s.step(ctx)
@@ -305,39 +186,38 @@ func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
 		if s.settings.BoundedWait && time.Since(s.began) > s.cfg.RequestTimeout {
 			return fmt.Errorf("nothing was bootstrapped: %w", why.error)
 		}
-		if !await.Sleep(ctx, backoff.Next(startBackoffMin, startBackoffMax)) {
+		if !await.Sleep(ctx, backoff.Next(backoffMin, backoffMax)) {
 			return fmt.Errorf("not started (%w): %s", context.Cause(ctx), s.waitsFor)
 		}
 	}
 }
 
-func (s *starter) openAgent(peers *transport.TCP) (err error) {
-	s.settings.Addr = s.cfg.RaftAdvertise
+func (s *starter) openAgent(peers *transport.TCP) {
 	s.waitsFor = "the node asks the other nodes and its archive"
-	s.client, err = s.cfg.joinClient()
-	if err != nil {
-		return err
-	}
-	s.agent = inquiry.NewAgent(peers, s.cfg.Secrets, s.answer())
+	s.survey = &survey{cfg: &s.cfg, settings: s.settings}
+	s.agent = inquiry.NewAgent(peers, s.cfg.Client.Secrets, s.answer())
 	s.agent.SetResponder(s.newResponder())
 	if s.cfg.Starting != nil {
 		s.cfg.Starting(s.agent)
 	}
-	s.survey = &survey{cfg: &s.cfg, founders: s.given.Cluster, settings: s.settings, agent: s.agent, client: s.client}
+	s.survey.agent = s.agent
 	s.survey.seeksSuccessor = s.mayBeReplaced()
-	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
+	s.survey.add(slices.Sorted(maps.Values(s.cfg.Founders))...)
 	if !s.directory().Foreign { // otherwise they are the members of the original
 		s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
 	}
 	if s.recovery != nil {
 		s.survey.add(slices.Concat(s.recovery.Members, s.recovery.Unseen)...)
 		s.survey.add(cmp.Or(s.recovery.Builder, s.settings.Addr))
-	}
-	err = s.openArchive()
-	if err == nil && s.recovery != nil {
 		s.recoverer = s.newRecoverer()
 	}
-	return err
+	s.lineage = &lineage.Watch{
+		Location:     s.cfg.Sources.Archive,
+		Installation: s.cfg.Installation,
+		Founders:     append(slices.Collect(maps.Values(s.cfg.Cluster)), s.cfg.RaftAdvertise),
+		AskHome:      s.cfg.AskHome,
+		Clock:        clock.Steady(),
+	}
 }
 
 // step makes one decision and acts on it.
@@ -357,23 +237,21 @@ func (s *starter) step(ctx context.Context) error {
 
 // answer returns this node's response to inquiries during startup.
 func (s *starter) answer() inquiry.Answer {
-	a := s.cfg.answer(inquiry.Empty)
+	a := s.cfg.Answer
 	a.NodeID = s.settings.FounderID
 	a.Waiting = s.waitsFor
 	a.Archive = archiveNames[s.archive]
 	a.FreeBytes = s.freeBytes
-	if s.survey != nil {
-		a.Known = slices.Clone(s.survey.known)
-	}
+	a.Known = slices.Clone(s.survey.known)
 	a.Copy = new(s.ownCopy())
 	a.Membership = s.described.Membership
 	switch dir := directoryFacts(s.found); {
 	case s.recovery != nil: // even an empty node knows that there was a cluster
 		a.State = inquiry.Bad
 		if s.describedDir != nil {
-			a.Choice = s.choice.ID()
+			a.Choice = s.cfg.Choice.ID()
 		}
-		a.IsReady = s.recoverer.isReadyToBuild()
+		a.IsReady = s.recoverer.IsReadyToBuild()
 	case dir.Condition != decide.Empty, dir.Pending != 0 && s.settings.FounderID != 0:
 		a.State = inquiry.Bad
 	case s.announced != 0:
@@ -390,9 +268,9 @@ func (s *starter) report(why error) {
 	if errors.As(why, new(routine)) && time.Since(s.began) < routineWait {
 		return
 	}
-	quiet := startReminder
+	quiet := reminder
 	if s.waitsFor != s.logged { // still rate-limited: a network error may name a different port each time
-		quiet = min(time.Since(s.began)/10, startReminder/10)
+		quiet = min(time.Since(s.began)/10, reminder/10)
 	}
 	if time.Since(s.loggedAt) < quiet {
 		return
@@ -430,7 +308,7 @@ func (s *starter) gather(ctx context.Context) (f decide.Facts, err error) {
 		f.Dir.Requested = true
 		return f, nil
 	}
-	s.found, err = datadir.Inspect(s.cfg.env().FS, s.cfg.DataDir)
+	s.found, err = datadir.Inspect(s.cfg.Env.FS, s.cfg.DataDir)
 	if err != nil {
 		return f, err
 	}
@@ -453,8 +331,8 @@ func (s *starter) gather(ctx context.Context) (f decide.Facts, err error) {
 	if f.Dir.Foreign && f.Step == nil {
 		return f, nil
 	}
-	if s.cfg.Recovery != "" {
-		f.Choice = s.choice.ID()
+	if s.cfg.Choice != nil {
+		f.Choice = s.cfg.Choice.ID()
 	}
 	f.Listened = waited > callersWait
 	f.Overdue = s.settings.BoundedWait || waited > resumeWait+2*s.cfg.ElectionTimeout
@@ -491,7 +369,7 @@ func (s *starter) roundLimit(waited time.Duration) time.Duration {
 	case s.settings.SelfHeal:
 	case s.settings.HasSeeds: // the first round may be the only one
 		first = 3 * time.Second
-	case s.given.RaftListener != nil: // the application may be holding the ports of nodes that it has yet to open
+	case s.cfg.HoldsPorts: // the application may be holding the ports of nodes that it has yet to open
 		first = 100 * time.Millisecond
 	}
 	return min(first+waited/4, 5*time.Second)
@@ -549,7 +427,7 @@ func (s *starter) identifyByState(dir decide.Directory) decide.Directory {
 	if dir.Condition != decide.Damaged || dir.ClusterID != 0 {
 		return dir
 	}
-	roster, err := storedRoster(s.cfg.env().FS, s.cfg.DataDir)
+	roster, err := storedRoster(s.cfg.Env.FS, s.cfg.DataDir)
 	if err != nil { // indistinguishable from a lost directory
 		return dir
 	}

@@ -1,4 +1,4 @@
-package node
+package start
 
 import (
 	"cmp"
@@ -10,11 +10,10 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/archive"
 	"redoubt/internal/cluster/healing"
-	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
-	"redoubt/internal/node/join"
 	"redoubt/internal/node/start/decide"
 	"redoubt/raftnode"
 )
@@ -24,10 +23,10 @@ import (
 func (s *starter) act(ctx context.Context, d decide.Decision) error {
 	switch d.Action {
 	case decide.Resume:
-		return s.resume(d.Alone)
+		s.outcome = Outcome{Resumes: true, Alone: d.Alone}
+		return nil
 	case decide.Found:
-		s.cfg.existing = false
-		s.cfg.clusterID = d.ClusterID
+		s.outcome.NewClusterID = d.ClusterID
 		return s.loadRedis(ctx)
 	case decide.Join, decide.TakePlace:
 		return s.enter(ctx, d)
@@ -42,21 +41,9 @@ func (s *starter) act(ctx context.Context, d decide.Decision) error {
 	return s.refusal(d)
 }
 
-// resume prepares to open the existing directory. It derives the node's identity again, because the directory may have
-// been restored or recovered while the node waited.
-func (s *starter) resume(alone bool) error {
-	if err := s.given.reserveInitialMembers(alone); err != nil {
-		return err
-	}
-	cfg, err := s.given.forStart()
-	s.cfg.ID = cfg.ID
-	s.cfg.Cluster = cfg.Cluster
-	return err
-}
-
 // loadRedis imports the data files of the Redis server that this node replaces, if any.
 func (s *starter) loadRedis(ctx context.Context) error {
-	if !s.cfg.replacesRedis() {
+	if s.cfg.LoadRedis == nil {
 		return nil
 	}
 	s.waitsFor = "this node loads the files of Redis"
@@ -69,16 +56,16 @@ func (s *starter) loadRedis(ctx context.Context) error {
 // to admit it, and only then sets the directory's old contents aside.
 func (s *starter) enter(ctx context.Context, d decide.Decision) (err error) {
 	if d.Admission == decide.ByLeader || d.Action == decide.Join {
-		if err := datadir.CheckRoom(s.cfg.env().FS, s.cfg.DataDir, uint64(max(s.cfg.MinFreeDisk, 0))); err != nil {
+		if err := datadir.CheckRoom(s.cfg.Env.FS, s.cfg.DataDir, uint64(max(s.cfg.MinFreeDisk, 0))); err != nil {
 			return notYet{err}
 		}
 	}
-	dir, err := datadir.Lock(s.cfg.env().FS, rand.Uint64, s.cfg.DataDir)
+	dir, err := datadir.Lock(s.cfg.Env.FS, rand.Uint64, s.cfg.DataDir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(dir.Close(), err) }()
-	locked, err := datadir.Inspect(s.cfg.env().FS, s.cfg.DataDir)
+	locked, err := datadir.Inspect(s.cfg.Env.FS, s.cfg.DataDir)
 	if err != nil {
 		return err
 	}
@@ -90,8 +77,8 @@ func (s *starter) enter(ctx context.Context, d decide.Decision) (err error) {
 		return err
 	}
 	place := datadir.Place{Founders: s.cfg.Cluster, FounderID: s.settings.FounderID}
-	if !s.given.onlyJoins() { // the next start checks the configured ID against the directory
-		place.FounderID = cmp.Or(place.FounderID, s.given.ID)
+	if !s.cfg.OnlyJoins { // the next start checks the configured ID against the directory
+		place.FounderID = cmp.Or(place.FounderID, s.cfg.GivenID)
 	}
 	if d.Admission == decide.Vacant {
 		place.Vacant = d.Member.ID
@@ -108,7 +95,7 @@ func (s *starter) enter(ctx context.Context, d decide.Decision) (err error) {
 	place.Quarantine = witness.Quarantine
 	place.Parent = witness.Parent
 	place.Descent = witness.Data().Descent
-	setAside, err := dir.TakePlace(place, s.cfg.env().Wall())
+	setAside, err := dir.TakePlace(place, s.cfg.Env.Wall())
 	if err != nil {
 		return err
 	}
@@ -121,7 +108,7 @@ func (s *starter) enter(ctx context.Context, d decide.Decision) (err error) {
 		message = "joined under an existing member's id"
 	}
 	s.cfg.Logger.Info(message, zap.Uint64("id", dir.Identity().NodeID),
-		zap.String("cluster", hex(dir.Identity().ClusterID)))
+		zap.Stringer("cluster", archive.ClusterID(dir.Identity().ClusterID)))
 	return nil
 }
 
@@ -157,14 +144,14 @@ func (s *starter) admission(ctx context.Context, d decide.Decision, incarnation 
 			Old:     d.Member.Incarnation,
 			Cause:   s.cause(),
 		}
-		members, err = s.client.Claim(ctx, seeds, incarnation, claim)
+		members, err = s.cfg.Client.Claim(ctx, seeds, incarnation, claim)
 	case s.settings.SelfHeal:
-		members, err = s.client.Claim(ctx, seeds, incarnation, healing.Claim{
+		members, err = s.cfg.Client.Claim(ctx, seeds, incarnation, healing.Claim{
 			Cluster: witness.ClusterID,
 			Member:  s.settings.FounderID,
 		})
 	default:
-		members, err = s.client.Join(ctx, seeds, incarnation)
+		members, err = s.cfg.Client.Join(ctx, seeds, incarnation)
 	}
 	refused, isRefused := errors.AsType[*healing.Refusal](err)
 	switch {
@@ -200,7 +187,7 @@ func (s *starter) explain(d decide.Decision) error {
 	case d.Reason == decide.IsCopy:
 		text = fmt.Sprintf("the installation was %q, and is now %q: %s", *s.found.Identity.Installation,
 			s.cfg.Installation, text)
-	case d.Reason == decide.ArchiveObjects && s.cfg.replacesRedis() && s.archive == decide.ArchiveUnknown:
+	case d.Reason == decide.ArchiveObjects && s.cfg.LoadRedis != nil && s.archive == decide.ArchiveUnknown:
 		text = "the archive may have newer data than Redis's files: " + s.archiveWhy.Error()
 	case d.Reason == decide.ArchiveObjects:
 		text = s.archiveWhy.Error()
@@ -267,26 +254,4 @@ func (e barredError) Unwrap() error { return e.RemovedError }
 func (e barredError) Error() string {
 	return fmt.Sprintf("node %d was removed from the cluster (%s). To add it again, send %s to a member and restart it",
 		e.NodeID, e.Detail, e.remedy)
-}
-
-// joinClient returns the client that sends inquiries and join requests to other nodes' client ports.
-func (c Config) joinClient() (*join.Client, error) {
-	table, err := command.NewTable(c.Commands...)
-	if err != nil {
-		return nil, err
-	}
-	commands, err := commandSetOf(table, c.CommandSet).encode()
-	return &join.Client{
-		Network:      c.env().Network,
-		RaftAddr:     c.RaftAdvertise,
-		ClientAddr:   c.ClientAdvertise,
-		Commands:     commands,
-		TLS:          c.JoinTLS,
-		User:         c.JoinUser,
-		Password:     c.JoinPassword,
-		Secrets:      c.Secrets,
-		Timeout:      c.ElectionTimeout + c.RequestTimeout,
-		VersionLimit: c.MaxClusterVersion,
-		Learner:      c.Learner,
-	}, err
 }

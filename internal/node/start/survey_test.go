@@ -1,4 +1,4 @@
-package node
+package start
 
 import (
 	"net"
@@ -47,8 +47,7 @@ func TestSilenceDoesNotUndoWhatAPeerHasShown(t *testing.T) {
 func TestAddressOfAnotherShardIsForeign(t *testing.T) {
 	t.Parallel()
 	v := &survey{
-		cfg:      &Config{},
-		founders: map[uint64]string{1: "home-0:1"},
+		cfg:      &Config{Founders: map[uint64]string{1: "home-0:1"}},
 		settings: decide.Settings{Addr: "home-1:1", SelfHeal: true},
 	}
 	for founder, want := range map[string]bool{"home-0:1": false, "shard-0:1": true} {

@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/archive"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/startup"
 	"redoubt/internal/node/inquiry"
@@ -35,7 +36,7 @@ func (l *laterLogins) add(set *logins.Set, holder history.Holder) {
 }
 
 // loginCalls returns the function that decides on the logins of a state that is restored from keep.
-func (r *recoverer) loginCalls(
+func (r *Recoverer) loginCalls(
 	ctx context.Context, opts offline.Options, keep history.Copy,
 ) (func(*fsm.Machine) ([]fsm.Call, error), error) {
 	later, err := r.findLaterLogins(ctx, opts, keep)
@@ -56,34 +57,34 @@ func (r *recoverer) loginCalls(
 			return r.configureLogins(own)
 		}
 		if names := own.Differences(later.newest); len(names) > 0 {
-			r.cfg.Logger.Warn("these logins have changed since the restored state, and are not rewound",
+			r.Logger.Warn("these logins have changed since the restored state, and are not rewound",
 				zap.Strings("users", names), zap.Stringer("from", later.holder))
 		}
 		return logins.Carry(m, own, later.newest), nil
 	}, err
 }
 
-func (r *recoverer) configureLogins(own *logins.Set) ([]fsm.Call, error) {
+func (r *Recoverer) configureLogins(own *logins.Set) ([]fsm.Call, error) {
 	var configured startup.Values
-	if r.configuredLogins != nil {
+	if r.ConfiguredLogins != nil {
 		var err error
-		if configured, err = r.configuredLogins(); err != nil {
+		if configured, err = r.ConfiguredLogins(); err != nil {
 			return nil, err
 		}
 	}
 	calls := logins.Configure(own, configured)
 	if own.Version != 0 {
-		r.cfg.Logger.Warn("no copy is newer than the backup, so its logins return: revoke again any that were revoked",
+		r.Logger.Warn("no copy is newer than the backup, so its logins return: revoke again any that were revoked",
 			zap.Bool("overridden by the configuration", len(calls) > 0))
 	}
 	return calls, nil
 }
 
 // findLaterLogins asks the frozen members. It replays the archive only if that has entries which they lack.
-func (r *recoverer) findLaterLogins(
+func (r *Recoverer) findLaterLogins(
 	ctx context.Context, opts offline.Options, keep history.Copy,
 ) (later laterLogins, _ error) {
-	later.isKnown = r.step.Source.Kind == history.FromArchive
+	later.isKnown = r.Step.Source.Kind == history.FromArchive
 	copies, err := r.frozenCopies()
 	if err != nil {
 		return later, err
@@ -113,7 +114,7 @@ func (r *recoverer) findLaterLogins(
 			known = keep.Durable
 		}
 		var set *logins.Set
-		h, err := r.cfg.openTimeline(ctx, own, head.Cluster, 0)
+		h, err := own.History(ctx, r.Sources.Keys, archive.ClusterID(head.Cluster), 0)
 		if err == nil {
 			set, err = offline.ArchivedLogins(ctx, opts, h, known)
 		}
@@ -121,7 +122,7 @@ func (r *recoverer) findLaterLogins(
 			return later, fmt.Errorf("read the newest logins in the archive: %w", err)
 		}
 		if err != nil {
-			r.cfg.Logger.Warn("the end of the archive cannot be read, so logins that were revoked there may return",
+			r.Logger.Warn("the end of the archive cannot be read, so logins that were revoked there may return",
 				zap.Error(oneline.Error(err)))
 		}
 		if err == nil || set != nil {
@@ -132,16 +133,16 @@ func (r *recoverer) findLaterLogins(
 }
 
 // loginsAt returns the logins of the node at a Raft address, or nil.
-func (r *recoverer) loginsAt(ctx context.Context, addr string) (*logins.Set, error) {
-	if addr == r.cfg.RaftAdvertise {
-		return r.ownLogins(), nil
+func (r *Recoverer) loginsAt(ctx context.Context, addr string) (*logins.Set, error) {
+	if addr == r.Addr {
+		return r.OwnLogins(), nil
 	}
-	response, err := r.agent.Question(ctx, inquiry.Answer{Addr: addr}, nil, inquiry.Question{Logins: true})
+	response, err := r.Agent.Question(ctx, inquiry.Answer{Addr: addr}, nil, inquiry.Question{Logins: true})
 	return response.Logins, err
 }
 
 // askOtherShards returns the logins that a surviving shard has copied from the lost home shard, or nil.
-func (r *recoverer) askOtherShards(ctx context.Context, home *shard.Record) (*logins.Set, history.Holder) {
+func (r *Recoverer) askOtherShards(ctx context.Context, home *shard.Record) (*logins.Set, history.Holder) {
 	var addrs []string
 	if home != nil {
 		for _, s := range home.Map.Shards {
@@ -150,8 +151,8 @@ func (r *recoverer) askOtherShards(ctx context.Context, home *shard.Record) (*lo
 			}
 		}
 	}
-	for _, a := range r.agent.Ask(ctx, inquiry.Round{Raft: addrs}) {
-		if a.Leader == 0 || a.Installation != r.cfg.Installation { // it may be far behind
+	for _, a := range r.Agent.Ask(ctx, inquiry.Round{Raft: addrs}) {
+		if a.Leader == 0 || a.Installation != r.Installation { // it may be far behind
 			continue
 		}
 		set, _ := r.loginsAt(ctx, a.Addr) // the next node may respond

@@ -1,18 +1,15 @@
-package node
+package start
 
 import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/inquiry"
-	"redoubt/internal/node/join"
 	"redoubt/internal/node/start/decide"
 	"redoubt/raftnode"
 )
@@ -20,10 +17,8 @@ import (
 // survey queries every address known to a starting node and converts the answers into decide.Peer facts.
 type survey struct {
 	cfg      *Config
-	founders map[uint64]string // unlike cfg.Cluster, also set on a node that only joins
 	settings decide.Settings
 	agent    *inquiry.Agent
-	client   *join.Client
 
 	own            history.Copy
 	seeksSuccessor bool // see datadir.Identity.Superseded
@@ -78,9 +73,9 @@ func (v *survey) isSelf(m decide.Member) bool { return m.Addr == v.settings.Addr
 
 // round asks the known members, the seeds and the nodes that have dialled this one, and replaces answers and peers.
 func (v *survey) round(ctx context.Context, limit time.Duration) {
-	r := inquiry.Round{Raft: slices.Clone(v.known), Client: v.client, Limit: limit}
+	r := inquiry.Round{Raft: slices.Clone(v.known), Client: v.cfg.Client, Limit: limit}
 	r.Clients = slices.DeleteFunc(slices.Clone(v.cfg.Join), func(addr string) bool {
-		return addr == v.cfg.ClientAdvertise
+		return addr == v.cfg.Client.ClientAddr
 	})
 	dialled := map[string]bool{}
 	for _, h := range v.agent.Callers() {
@@ -138,21 +133,11 @@ func (v *survey) isMisdirected(a inquiry.Answer) bool {
 	case a.State != inquiry.Empty && a.State != inquiry.Bootstrapping:
 		return false
 	case a.ClientPort:
-		return history.IsStranger(v.cfg.Installation, a.Installation) || areSiblings(a.Addr, a.RaftAddr)
+		return history.IsStranger(v.cfg.Installation, a.Installation) || inquiry.AreSiblings(a.Addr, a.RaftAddr)
 	}
 	id := v.initialMemberAt(a)
 	// A different list of initial members is reported separately, as decide.PeerDiffers.
 	return id != 0 && id != a.NodeID && maps.Equal(a.Founders, v.cfg.Cluster)
-}
-
-// areSiblings reports whether two addresses name different pods of one StatefulSet. Other names may be aliases of each
-// other.
-func areSiblings(a, b string) bool {
-	podA, _, _ := strings.Cut(a, ".")
-	podB, _, _ := strings.Cut(b, ".")
-	const digits = "0123456789"
-	set := strings.TrimRight(podA, digits)
-	return podA != podB && strings.HasSuffix(set, "-") && set == strings.TrimRight(podB, digits)
 }
 
 // initialMemberAt returns the ID of the initial member configured at the queried address, or 0.
@@ -186,7 +171,7 @@ func (v *survey) describe(a inquiry.Answer) decide.Peer {
 		State:       peerStates[a.State],
 		ClusterID:   a.ClusterID,
 		Copy:        a.Data(),
-		Supersedes:  supersedes(a, v.own),
+		Supersedes:  a.Supersedes(v.own),
 		Quarantined: a.Quarantine != nil,
 		Met:         slices.Collect(maps.Keys(a.Met)),
 		Archive:     decide.Archive(max(slices.Index(archiveNames, a.Archive), 0)),
@@ -215,12 +200,12 @@ func (v *survey) isForeign(a inquiry.Answer, view decide.View) bool {
 	if history.IsStranger(v.cfg.Installation, a.Installation) {
 		return true
 	}
-	if len(a.Founders) == 0 || len(v.founders) == 0 || v.reliesOnSeeds() ||
+	if len(a.Founders) == 0 || len(v.cfg.Founders) == 0 || v.reliesOnSeeds() ||
 		slices.ContainsFunc(view.Members, v.isSelf) {
 		return false
 	}
 	for id, addr := range a.Founders {
-		if v.founders[id] == addr {
+		if v.cfg.Founders[id] == addr {
 			return false
 		}
 	}
@@ -267,33 +252,10 @@ func (v *survey) memberOf(ctx context.Context, cluster uint64) inquiry.Answer {
 	return inquiry.Answer{}
 }
 
-// seeds returns client addresses for a peer's cluster. Advertised addresses come last, because they may only be
-// reachable from another network.
+// seeds returns client addresses for a peer's cluster.
 func (v *survey) seeds(of *decide.Peer) []string {
 	if of.State != decide.Running {
 		return v.cfg.Join
 	}
-	var given, direct, advertised []string
-	for _, a := range v.answers {
-		listen, advertise := a.ClientListen, a.ClientAddr
-		if v.cfg.JoinTLS != nil {
-			listen = a.ClientTLSListen
-			advertise = a.ClientTLSAddr
-		}
-		host, _, _ := net.SplitHostPort(a.Addr)
-		_, port, err := net.SplitHostPort(listen)
-		switch {
-		case a.State != inquiry.Member || a.ClusterID != of.ClusterID:
-			continue
-		case a.ClientPort:
-			given = append(given, a.Addr)
-			continue
-		case err == nil:
-			direct = append(direct, net.JoinHostPort(host, port))
-		}
-		if advertise != "" && !slices.Contains(direct, advertise) {
-			advertised = append(advertised, advertise)
-		}
-	}
-	return slices.Compact(slices.Concat(given, direct, advertised))
+	return inquiry.ClientAddrs(v.answers, of.ClusterID, v.cfg.Client.TLS != nil)
 }

@@ -1,4 +1,4 @@
-package node
+package start
 
 import (
 	"cmp"
@@ -14,84 +14,66 @@ import (
 	"redoubt/internal/node/logins"
 	"redoubt/internal/node/offline"
 	"redoubt/internal/node/oneline"
+	"redoubt/internal/node/recovery"
 	"redoubt/internal/storage/damage"
 	"redoubt/internal/system/clock"
 )
 
-// readChoice parses Recovery. The result is zero without one.
-func (c Config) readChoice() (history.Choice, error) {
-	if c.Recovery == "" {
-		return history.Choice{}, nil
-	}
-	choice, err := history.ParseToken(c.Recovery)
-	if err != nil {
-		return choice, fmt.Errorf("check Config.Recovery: %w", err)
-	}
-	return choice, nil
-}
-
 // adoptChoice decides once, from the identity in the directory, what the token means for this process.
 func (s *starter) adoptChoice() {
-	dir := s.found.Identity.Copy()
-	dir.Holder.Addr = s.cfg.RaftAdvertise
-	step := s.choice.StepFor(dir)
-	name := s.found.Identity.NameIn(s.cfg.Installation)
-	from := s.choice.RenamedFrom
-	renames := from != nil && (name == *from || name == s.cfg.Installation)
-	switch {
-	case s.cfg.Recovery == "":
-		return
-	case step == nil && !renames:
-		s.cfg.Logger.Info("the recovery token does not concern this node")
-		return
-	case s.choice.Installation != s.cfg.Installation:
-		s.cfg.Logger.Warn("the recovery token is ignored: it is for another installation",
-			zap.String("installation", s.choice.Installation))
-		return
-	case s.cfg.env().Wall().UnixMilli() > s.choice.Expires:
-		s.cfg.Logger.Warn("the recovery token is ignored: it has expired",
-			zap.String("expired", history.FormatTime(s.choice.Expires)))
-		return
-	case renames:
-		s.cfg.renamedFrom = from
+	if s.cfg.Choice == nil {
 		return
 	}
-	s.recovery = step
-	s.settings.SelfHeal = true
-	s.settings.BoundedWait = false
+	dir := s.found.Identity.Copy()
+	dir.Holder.Addr = s.cfg.RaftAdvertise
+	step := s.cfg.Choice.StepFor(dir)
+	name := s.found.Identity.NameIn(s.cfg.Installation)
+	from := s.cfg.Choice.RenamedFrom
+	renames := from != nil && (name == *from || name == s.cfg.Installation)
+	switch {
+	case step == nil && !renames:
+		s.cfg.Logger.Info("the recovery token does not concern this node")
+	case s.cfg.Choice.Installation != s.cfg.Installation:
+		s.cfg.Logger.Warn("the recovery token is ignored: it is for another installation",
+			zap.String("installation", s.cfg.Choice.Installation))
+	case s.cfg.Env.Wall().UnixMilli() > s.cfg.Choice.Expires:
+		s.cfg.Logger.Warn("the recovery token is ignored: it has expired",
+			zap.String("expired", history.FormatTime(s.cfg.Choice.Expires)))
+	case renames:
+		s.RenamedFrom = from
+	default:
+		s.recovery = step
+	}
 }
 
-// adoptRecoveredRole derives the node's role in the new cluster from its configuration, since the stored node ID belongs
-// to the cluster being replaced.
-func (s *starter) adoptRecoveredRole() {
-	switch {
-	case s.given.ID == 0 && s.given.Founder():
-		s.cfg.ID = s.given.initialMemberID()
-		s.cfg.Cluster = s.given.Cluster
-		s.settings.FounderID = s.cfg.ID
-	case len(s.given.Cluster) == 0:
+// adoptRecovery changes the settings of a node that takes part in the choice.
+func (s *starter) adoptRecovery() {
+	s.settings.SelfHeal = true
+	s.settings.BoundedWait = false
+	if len(s.cfg.Founders) == 0 {
 		s.settings.FounderID = 0 // it has no reserved place, so it joins unless it builds
 	}
 }
 
-func (s *starter) newRecoverer() *recoverer {
-	return &recoverer{
-		choice:    s.choice,
-		step:      *s.recovery,
-		cfg:       &s.cfg,
-		founders:  s.given.Cluster,
-		founderID: s.settings.FounderID,
-		nodeID:    cmp.Or(s.settings.FounderID, s.given.ID, s.found.Identity.NodeID, 1),
-		location:  s.lineage.Location,
-		keys:      s.keys,
-		opts:      s.offline,
-		survey:    s.survey,
-		agent:     s.agent,
-		ownCopy:   s.ownCopy,
-		ownLogins: s.newestLogins,
-		clock:     clock.Steady(),
-
-		configuredLogins: s.cfg.ConfiguredLogins,
+func (s *starter) newRecoverer() *recovery.Recoverer {
+	return &recovery.Recoverer{
+		Choice:           *s.cfg.Choice,
+		Step:             *s.recovery,
+		Addr:             s.cfg.RaftAdvertise,
+		Installation:     s.cfg.Installation,
+		Founders:         s.cfg.Founders,
+		FounderID:        s.settings.FounderID,
+		NodeID:           cmp.Or(s.settings.FounderID, s.cfg.GivenID, s.found.Identity.NodeID, 1),
+		Sources:          s.cfg.Sources,
+		Options:          s.cfg.Offline,
+		Agent:            s.agent,
+		Answers:          func() []inquiry.Answer { return s.survey.answers },
+		Survey:           func(ctx context.Context) { s.survey.ask(ctx, s.cfg.RequestTimeout) },
+		OwnCopy:          s.ownCopy,
+		OwnLogins:        s.newestLogins,
+		ConfiguredLogins: s.cfg.ConfiguredLogins,
+		Clock:            clock.Steady(),
+		Logger:           s.cfg.Logger,
 	}
 }
 
@@ -101,7 +83,7 @@ func (s *starter) readLogins() {
 	var found offline.Logins
 	if s.described.Copy.Last != 0 {
 		var err error
-		if found, err = offline.ReadLogins(s.offline, isRewind); err != nil && isRewind {
+		if found, err = offline.ReadLogins(s.cfg.Offline, isRewind); err != nil && isRewind {
 			s.cfg.Logger.Warn("the newest logins of this node cannot be read", zap.Error(oneline.Error(err)))
 		}
 	}
@@ -114,7 +96,7 @@ func (s *starter) newestLogins() *logins.Set { return s.logins.Load().Newest }
 func (s *starter) newResponder() inquiry.Responder {
 	s.logins.Store(new(offline.Logins))
 	return inquiry.Responder{
-		CheckSource: s.cfg.checkSource,
+		CheckSource: s.cfg.CheckSource,
 		Logins:      s.newestLogins,
 		Changes: func(uint64) (logins.Changes, uint64) {
 			found := s.logins.Load()
@@ -125,19 +107,20 @@ func (s *starter) newResponder() inquiry.Responder {
 
 // recover builds the chosen cluster if it is this node's turn. It returns nil once the directory holds the result.
 func (s *starter) recover(ctx context.Context) error {
-	keep, err := s.recoverer.prepare(ctx)
+	keep, err := s.recoverer.Prepare(ctx)
 	if err != nil {
 		return notYet{err}
 	}
 	s.loggedAt = time.Time{} // bypass the log rate limit, since the build may take a long time
 	s.report(fmt.Errorf("this node builds the new cluster from %v", keep.Holder))
 	defer s.logProgress(ctx, "still building the new cluster")()
-	err = s.recoverer.build(ctx, keep)
+	err = s.recoverer.Build(ctx, keep)
 	if errors.Is(err, damage.Err) && keep.Incarnation != 0 { // so that the next plan offers another copy
 		s.described.Copy.Defect = oneline.Error(err).Error()
 	}
 	if err != nil {
-		return notYet{s.recoverer.fail(err)}
+		return notYet{s.recoverer.Fail(err)}
 	}
-	return s.resume(false)
+	s.outcome.Resumes = true
+	return nil
 }
