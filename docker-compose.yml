@@ -145,6 +145,7 @@ x-node: &node
     REDOUBT_TLS_SENTINEL_PORT:
     REDOUBT_UNIXSOCKET:
     REDOUBT_UNIXSOCKETPERM:
+    REDOUBT_VOLUME_SIZE:
 
 # The first node to start generates the cluster secret here, unless REDOUBT_CLUSTER_SECRET is set.
 x-secret: &secret "secret:/secret"

@@ -19,6 +19,14 @@ func (n *Node) storageSettings() []Setting {
 			More:        "See [full disks](#full-disks).",
 		},
 		{
+			Name:        "volume-size",
+			Value:       size(&n.volumeSize, positive),
+			Otherwise:   "the size that the file system reports",
+			Placeholder: "SIZE",
+			Help:        "Disk space that the data directory may use, including --min-free-disk. Set it under a quota.",
+			More:        "See [quotas](#quotas).",
+		},
+		{
 			Name:  "accept-loss",
 			Value: yesNo(&n.Config.AcceptLoss),
 			Help:  "Start a single node even if its log is missing acknowledged writes, losing them permanently.",

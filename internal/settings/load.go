@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"redoubt/internal/storage/quota"
 	"redoubt/internal/system/osenv"
 	"redoubt/internal/system/sizes"
 )
@@ -67,10 +68,8 @@ func Load(in Input) (*Node, error) {
 }
 
 func loadWith(f file, in Input) (*Node, error) {
-	n := &Node{Env: in.Env, file: f, toolFlags: in.ToolFlags}
-	n.Config.Env = in.Env
+	n := &Node{file: f, toolFlags: in.ToolFlags}
 	n.Config.Sizes = in.Sizes
-	n.Server.Env = in.Env
 	n.Server.Sizes = in.Sizes
 	n.Server.File = n.file.name
 	n.Server.Parameters = make(map[string]string)
@@ -84,7 +83,19 @@ func loadWith(f file, in Input) (*Node, error) {
 		}
 	}
 	n.resolveAddresses()
+	n.setEnv(in.Env, n.Config.DataDir)
 	return n, nil
+}
+
+// setEnv gives the node and its server an environment in which --volume-size applies to dir.
+func (n *Node) setEnv(env *osenv.Env, dir string) {
+	n.Env = env
+	if n.volumeSize > 0 {
+		n.Env = new(*env)
+		n.Env.FS = quota.Wrap(env.FS, dir, n.volumeSize)
+	}
+	n.Config.Env = n.Env
+	n.Server.Env = n.Env
 }
 
 func (n *Node) load(s Setting, in Input) error {

@@ -59,6 +59,7 @@ type Node struct {
 	autoSecretFile  string
 	peerFiles       wire.Files
 	clientTLS       client.TLS
+	volumeSize      int64
 
 	file      file
 	toolFlags []ToolFlag

@@ -40,5 +40,6 @@ func LoadRedis(in Input, args []string) (*Node, error) {
 			"use --requirepass")
 	}
 	n.Redis = converted
+	n.setEnv(in.Env, converted.Persistence.Dir) // Redis's files share the volume
 	return n, nil
 }

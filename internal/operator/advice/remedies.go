@@ -83,7 +83,8 @@ var remedies = []struct {
 	},
 	{
 		cause: syscall.EDQUOT,
-		text:  "the disk quota of this user is used up: free some space; no acknowledged write is lost",
+		text: "the disk quota is used up: raise it or free some space, and state it in the node's --volume-size; no" +
+			" acknowledged write is lost",
 	},
 	{
 		cause: syscall.EMFILE,

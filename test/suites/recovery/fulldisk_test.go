@@ -41,6 +41,9 @@ func fillUp(t *testing.T, p *harness.Node, command ...string) (count int) {
 		case err == nil:
 			count++
 			accepted = time.Now()
+			if count*fillerBytes > smallVolume {
+				t.Fatal("the node has stored more than its volume holds")
+			}
 		case strings.HasPrefix(err.Error(), "MISCONF"):
 			time.Sleep(time.Second)
 		default:
@@ -72,6 +75,21 @@ func pipelineUntilFull(t *testing.T, p *harness.Node, count int, command func(i 
 		}
 	}
 	return executed
+}
+
+func TestStatedVolumeSize(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		p := harness.StartNode(t, "--volume-size", fmt.Sprint(smallVolume))
+		count := fillUp(t, p, "SET")
+		p.CutPower()
+		p.Start()
+		p.MustAnswer(filler(0), "GET", "0")
+		for i := 0; i < count; i += 2 {
+			p.MustAnswer("1", "DEL", fmt.Sprint(i))
+		}
+		time.Sleep(resumeLimit)
+		p.MustDo("SET", "0", filler(0))
+	})
 }
 
 func TestFullVolume(t *testing.T) {
