@@ -29,7 +29,7 @@ func (r refusal) Error() string {
 
 func (r refusal) Unwrap() error { return r.cause }
 
-// decodeRefusal finds the cause of an error reply. A seed may run another release, so these texts are part of the protocol.
+// decodeRefusal finds the cause of an error reply. These texts are part of the protocol between releases.
 func decodeRefusal(reply peer.Error) refusal {
 	r := refusal{text: reply.Text}
 	_, waits := command.DecodeNotStarted(reply.Text)
