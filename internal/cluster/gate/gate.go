@@ -63,8 +63,6 @@ const (
 	MemberRuns = 2
 	// Farewell lets a node that shuts down tell its peers that they have received all of its broadcasts.
 	Farewell = 2
-	// Relay lets nodes serve the clients of one that is behind. It depends on the builds of both, not on the cluster.
-	Relay = 2
 	// RestoreJump jumps key versions far ahead when a multi-node cluster is restored.
 	RestoreJump = 2
 )
