@@ -190,7 +190,7 @@ func (a *acceptor) refuse(client *connection.Conn, reply resp.Reply) {
 	client.Refuse(reply.Append(nil, 2))
 }
 
-// closed removes a session. redcon calls it when the connection's goroutine exits, and holds a lock that its accept loop
+// closed removes a session. redcon calls it when the connection's goroutine exits, under a lock that its accept loop
 // needs, so the application's functions must run elsewhere. Drain waits for them, because the session stays registered.
 func (a *acceptor) closed(conn redcon.Conn, _ error) {
 	if c, ok := conn.Context().(*session); ok {

@@ -131,7 +131,7 @@ func (r *Reader) HistoryFor(ctx context.Context, id ClusterID, index uint64) (*H
 	return h.list(ctx, index)
 }
 
-// live returns the timeline that has replaced all others. It returns 0 if the history forks, or if its order is unknown.
+// live returns the timeline that has replaced all others. It returns 0 if they fork, or if their order is unknown.
 func (r *Reader) live(ctx context.Context) (ClusterID, error) {
 	if len(r.lines) == 1 {
 		return r.lines[0].Cluster, nil

@@ -24,7 +24,8 @@ func dialOther(server client.Target, prefix string) (redis.Conn, error) {
 	}
 	if _, err := conn.Do("PING"); err != nil && !redisreply.Is(err, redisreply.NoPerm) {
 		_ = conn.Close()
-		return nil, fmt.Errorf("%v; REDOUBT_%s_PASSWORD, --%s-user and --%[3]s-tls configure access to the other server",
+		return nil, fmt.Errorf(
+			"%v; REDOUBT_%s_PASSWORD, --%s-user and --%[3]s-tls configure access to the other server",
 			err, strings.ToUpper(prefix), prefix)
 	}
 	return conn, nil

@@ -99,13 +99,19 @@ func TestNoStoppingBeforeRestart(t *testing.T) {
 	c[2].Env = append(c[2].Env, "NOTIFY_SOCKET="+socket.LocalAddr().String())
 	c.Found(t)
 	c.AwaitNewestVersion(t)
-	for nextNotice(t, socket) != "READY=1" {
-	}
-	c[0].MustDo("RAFT", "REMOVE", "3")
-	c[0].MustDo("RAFT", "ADD", "*", harness.RaftAddr(c[2].Process))
-	for notice := ""; notice != "READY=1"; {
-		if notice = nextNotice(t, socket); notice == "STOPPING=1" {
-			t.Fatal("the node announces a stop, although it restarts")
+	awaitNotice := func(want string) {
+		for notice := ""; notice != want; {
+			notice = nextNotice(t, socket)
+			if notice == "STOPPING=1" {
+				t.Fatal("the node announces a stop, although it restarts")
+			}
 		}
 	}
+	awaitNotice("READY=1")
+	c[0].MustDo("RAFT", "REMOVE", "3")
+	c[2].AwaitOutput("restarts in order to ask whether it was added again")
+	if _, err := socket.WriteTo([]byte("end"), socket.LocalAddr()); err != nil {
+		t.Fatal(err)
+	}
+	awaitNotice("end")
 }

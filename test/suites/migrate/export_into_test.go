@@ -178,10 +178,11 @@ func TestExportIntoRefusals(t *testing.T) {
 	onNewConn(t, from.Addr, "SELECT 3; SET k v")
 	live.MustDo("ACL", "SETUSER", "limited", "on", ">secret", "~*", "+@all", "-select")
 	into := []string{"--into", live.Addr}
+	limited := []string{"--into-user", "limited", "--into-password", "secret"}
 	for want, flags := range map[string][]string{
 		"--into needs an address":            {"--into", ""},
 		"--into cannot be combined":          slices.Concat(into, []string{"--rdb", "-"}),
-		"database 3 may not have been added": slices.Concat(into, strings.Fields("--into-user limited --into-password secret")),
+		"database 3 may not have been added": slices.Concat(into, limited),
 	} {
 		out, err := harness.Run(slices.Concat([]string{"export", "--addr", from.Addr}, flags)...)
 		if err == nil || !strings.Contains(out, want) || strings.Contains(out, "INCOMPLETE") {
