@@ -106,7 +106,7 @@ type ArchiveSource struct {
 //
 // An archive contains one timeline for each cluster that has written to it. A timeline consists of base snapshots and
 // log segments, and a point in time is restored by replaying the log on top of an earlier base snapshot. Methods that
-// take a line parameter select the timeline by its cluster id, which may be 0 if there is only one.
+// take a line parameter select the timeline by its cluster id, or the live one by 0.
 type Archive struct {
 	reader   *archive.Reader
 	progress func(done, total int64)

@@ -17,11 +17,6 @@ x-node: &node
     # These repeat the defaults of the image, which a variable without a value would erase.
     REDOUBT_LISTEN: "${REDOUBT_LISTEN-0.0.0.0:6379}"
     REDOUBT_PROTECTED_MODE: "${REDOUBT_PROTECTED_MODE:-no}"
-    # These are not settings. They are passed on so that a node refuses them, and names their replacement.
-    REDOUBT_OVERWRITE_TO:
-    REDOUBT_RESTORE_OVER:
-    REDOUBT_RESTORE_TO:
-    REDOUBT_RESTORE_WITHOUT:
     # These are passed on only if they are set.
     AWS_ACCESS_KEY_ID:
     AWS_ENDPOINT_URL:

@@ -39,7 +39,7 @@ func Plan(ctx context.Context, site Site, o PlanOptions) error {
 	if err != nil {
 		return fmt.Errorf("--restore-identity: %w", err)
 	}
-	found, err := site.survey(ctx, nil)
+	found, err := site.survey(ctx)
 	if err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ func (s *scene) ofShard(sh *shardScene) string {
 }
 
 func (s *scene) isSharded() bool {
-	isShard := func(m member) bool { return m.Shards != nil || m.Shard == 0 && m.Copy != nil } // 0.10.0 tells neither
+	isShard := func(m member) bool { return m.Shards != nil || m.Shard == 0 }
 	return len(s.shards) > 1 || s.shards[0].id > 1 || len(s.archives) > 1 ||
 		slices.ContainsFunc(s.shards[0].members, isShard)
 }

@@ -47,8 +47,6 @@ type scene struct {
 	contact string
 	// strangers are the nodes of other installations that have answered.
 	strangers []inquiry.Answer
-	// mayServe is set if something that could be a serving member is running, but does not count as one.
-	mayServe bool
 	// archiveFault says why the archive was not read, or is "".
 	archiveFault string
 	archives     []lineage.Archive
@@ -129,23 +127,19 @@ type surveyor struct {
 	asked   map[string]string // why an address has given no usable answer, or "" if it has
 }
 
-// survey asks all nodes and reads the archive. local describes the local directory if the caller has opened it.
-func (site Site) survey(ctx context.Context, local *offline.Description) (*scene, error) {
+// survey asks all nodes and reads the archive.
+func (site Site) survey(ctx context.Context) (*scene, error) {
 	s := &surveyor{Site: site, members: map[string]member{}, asked: map[string]string{}}
 	s.installation = site.Config.Installation
 	s.readArchives(ctx) // first, so that it is not ahead of the nodes that ship to it
-	var first inquiry.Answer
-	if local == nil {
-		first = site.Nodes.AskContact(ctx)
-		if first.State == inquiry.Silent && site.StatesRaftAddr && !site.IsRemote { // a login may wait for a leader
-			first = site.Nodes.AskPeerPorts(ctx, []string{site.RaftAddr})[0]
-		}
-		s.setContact(first)
-		s.add(site.Nodes.AskClientPorts(ctx, site.Config.Join)...)
-		s.askKnown(ctx)
-		local = s.describeStopped()
+	first := site.Nodes.AskContact(ctx)
+	if first.State == inquiry.Silent && site.StatesRaftAddr && !site.IsRemote { // a login may wait for a leader
+		first = site.Nodes.AskPeerPorts(ctx, []string{site.RaftAddr})[0]
 	}
-	if local != nil {
+	s.setContact(first)
+	s.add(site.Nodes.AskClientPorts(ctx, site.Config.Join)...)
+	s.askKnown(ctx)
+	if local := s.describeStopped(); local != nil {
 		s.addLocal(*local)
 		s.askKnown(ctx)
 	}
@@ -223,7 +217,6 @@ func (s *surveyor) add(answers ...inquiry.Answer) {
 		}
 		if !a.ClientPort {
 			s.asked[a.Addr] = why
-			s.mayServe = s.mayServe || why != "" && a.State != inquiry.Absent && a.State != inquiry.Unreachable
 		}
 	}
 }
@@ -384,11 +377,6 @@ func (s *surveyor) shardOf(m member) uint32 {
 	for _, a := range slices.Backward(s.archives) {
 		if a.Has(m.data.Cluster) || m.listsAny(a.Lines.Heads().Members()) {
 			return a.Shard
-		}
-	}
-	for _, other := range s.members { // releases up to 0.10.0 do not report their shard
-		if m.Shard == 0 && other.Shard != 0 && slices.Contains(m.group(), other.RaftAddr) {
-			return other.Shard
 		}
 	}
 	return m.Shard

@@ -43,18 +43,16 @@ func askForReplacement(p *harness.Node) []string {
 	return strings.Fields(command)
 }
 
-// TestLongFounderEntersClusterWithoutHealing starts a founder late, and then without its volume, with and without
-// --self-heal.
+// TestLongFounderEntersClusterWithoutHealing starts a founder without its volume, with and without --self-heal.
 func TestLongFounderEntersClusterWithoutHealing(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	c := harness.NewFounders(t, "--archive", t.TempDir(), "--max-cluster-version=3")
-	for _, p := range c[:2] {
+	for _, p := range c {
 		p.Start()
 	}
 	c.Leader(t).MustDo("SET", "key", "value")
 	p := c[2]
-	p.Launch()
 	returnsWithKey(c, p, 1, 2, 3)
 	c.AwaitKnown(t)
 	harness.SetArchived(t, c.Leader(t).Process, "archived")
@@ -90,15 +88,14 @@ func TestRequestForAPlaceDoesNotPreventARestore(t *testing.T) {
 	})
 }
 
-func TestFounderWarnsOfAnUnlistedArchive(t *testing.T) {
+func TestFounderWaitsForAnUnlistedArchive(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "file")
 		if err := os.WriteFile(file, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		p := harness.StartNode(t, "--archive", filepath.Join(file, "archive"))
-		nodetest.Eventually(t, "the node warns", func() bool {
-			return strings.Contains(p.Output(), "an earlier one cannot be ruled out")
-		})
+		p := harness.NewNode(t, 1, "--archive", filepath.Join(file, "archive"))
+		p.Launch()
+		p.WaitsUntouched("may have an earlier cluster")
 	})
 }

@@ -124,18 +124,19 @@ func TestReadmittedFounderKeepsItsArguments(t *testing.T) {
 	})
 }
 
-func TestLateFounderTakesItsPlace(t *testing.T) {
+func TestFirstElectionWaitsForLateFounder(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		c := harness.NewFounders(t)
 		c[0].Start()
 		c[1].Start()
-		c.Leader(t)
+		awaited := "It waits for node 3 at " + flagValue(c[2], "--raft-listen")
+		c[0].AwaitOutput(awaited)
+		if out, err := harness.Run("status", "--addr", c[0].Addr); err == nil || !strings.Contains(out, "waits for") {
+			t.Errorf("the status is %v: %s", err, out)
+		}
 		c[2].Launch()
 		c.SeedKey(t)
 		returnsWithKey(c, c[2], 1, 2, 3)
-		if !strings.Contains(c[2].Output(), "joined under an existing member's id") {
-			t.Error("the late founder has begun with a state of its own")
-		}
 		c[0].Kill()
 		nodetest.Leader(t, c, c[0]).MustDo("SET", "key", "needs the late founder")
 	})

@@ -414,34 +414,25 @@ func (r *rollback) lengthen(key string) {
 }
 
 func TestMajorityThatStartedOverHalts(t *testing.T) {
-	for _, origin := range []string{"empty", "restored"} {
-		for _, longer := range []string{"early", "new"} {
-			t.Run(origin+"/"+longer, func(t *testing.T) {
-				scenario.Run(t, func(t *testing.T) { testMajorityThatStartedOverHalts(t, origin, longer) })
-			})
-		}
+	for _, longer := range []string{"early", "new"} {
+		t.Run(longer, func(t *testing.T) {
+			scenario.Run(t, func(t *testing.T) { testMajorityThatStartedOverHalts(t, longer) })
+		})
 	}
 }
 
-// The operator keeps the side with the longer log.
-func testMajorityThatStartedOverHalts(t *testing.T, origin, longer string) {
+// The majority repeats the restore that created the cluster. The operator keeps the side with the longer log.
+func testMajorityThatStartedOverHalts(t *testing.T, longer string) {
 	r := &rollback{t: t, all: nodetest.NewCluster(t, "", ports.Cluster, 3).Nodes}
 	majority, survivor := r.all[:2], r.all[2]
-	var inherited []string
-	var backup string
-	if origin == "restored" {
-		inherited = []string{"key"}
-		backup = backupOfKey(t)
-	}
+	backup := backupOfKey(t)
 	startOver := func(key string, nodes ...*nodetest.Process) {
 		for _, p := range r.all {
 			p.Kill()
 		}
 		for _, p := range nodes {
 			p.DropVolume()
-			if backup != "" {
-				harness.MustRun(t, append([]string{"restore", "--from", backup}, p.Args...)...)
-			}
+			harness.MustRun(t, append([]string{"restore", "--from", backup}, p.Args...)...)
 		}
 		launch(nodes...)
 		harness.AwaitKeyCount(t, nodes[0], 0, key)
@@ -462,7 +453,7 @@ func testMajorityThatStartedOverHalts(t *testing.T, origin, longer string) {
 
 	choice := map[string]*nodetest.Process{"early": survivor, "new": majority[0]}[longer]
 	harness.Recover(harness.Token(t, majority[0], keeps(choice)+".*Gives up"), r.all...)
-	r.awaitKeys(r.all, append(inherited, longer)...)
+	r.awaitKeys(r.all, "key", longer)
 }
 
 func TestLateRestoredMemberHaltsNobody(t *testing.T) {
@@ -478,20 +469,6 @@ func TestLateRestoredMemberHaltsNobody(t *testing.T) {
 		launch(r.all[2])
 		r.write("after")
 		r.awaitKeys(r.all, "key", "before", "after")
-	})
-}
-
-// Before cluster version 6 the log cannot record the loss, so stopping is the only way not to serve without the writes.
-func TestEmptyMajorityStopsBeforeVersion6(t *testing.T) {
-	scenario.Run(t, func(t *testing.T) {
-		r := startWith(t, 3, "--max-cluster-version=5")
-		r.lengthen("early")
-		r.all[2].Kill()
-		launchEmpty(r.all[:2]...)
-		harness.AwaitKeyCount(t, r.all[0], 0, "early")
-		r.write("new")
-		launch(r.all[2])
-		awaitInLog(t, r.all[0], "Keep this directory")
 	})
 }
 

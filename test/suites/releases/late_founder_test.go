@@ -38,30 +38,6 @@ func admitLateFounder(t *testing.T, c harness.Nodes) {
 	c[2].MustDo("JSON.SET", "late", "$", "2")
 }
 
-// TestLateFounder: the first write of a cluster has the newest version, although a founder has never started.
-func TestLateFounder(t *testing.T) {
-	t.Parallel()
-	c := foundWithTwo(t, harness.Binary)
-	c[0].MustDo("JSON.SET", "first", "$", "1")
-	c[:2].AwaitCap(t, harness.NewestVersion, "")
-	admitLateFounder(t, c)
-}
-
-// TestLateFounderOfRelease: a late founder with an older build is kept out, and enters after its upgrade.
-func TestLateFounderOfRelease(t *testing.T) {
-	t.Parallel()
-	old := firstrelease.Last.Program(t)
-	c := foundWithTwo(t, harness.Binary)
-	c[0].MustDo("JSON.SET", "first", "$", "1")
-	c[:2].AwaitNewestVersion(t)
-	c[2].Program = old
-	c[2].Launch()
-	c[2].AwaitOutput(fmt.Sprintf("the cluster is at version %s, and this build knows versions up to %s",
-		harness.NewestVersion, harness.ReleasedVersion))
-	c[2].Kill()
-	admitLateFounder(t, c)
-}
-
 // TestUpgradeWithoutFounder: a cluster of the last release, one of whose founders has never started, does not rise
 // above that release before its last node is upgraded.
 func TestUpgradeWithoutFounder(t *testing.T) {
@@ -79,5 +55,9 @@ func TestUpgradeWithoutFounder(t *testing.T) {
 	c[1].Program = harness.Binary
 	c[1].RestartWith(nil)
 	c[:2].AwaitNewestVersion(t)
+	c[2].Launch() // with the last release, which is kept out now
+	c[2].AwaitOutput(fmt.Sprintf("the cluster is at version %s, and this build knows versions up to %s",
+		harness.NewestVersion, harness.ReleasedVersion))
+	c[2].Kill()
 	admitLateFounder(t, c)
 }

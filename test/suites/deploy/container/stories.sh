@@ -53,7 +53,7 @@ keys_are_copied_back() {
 		expect OK cli 1 SET later yes && wait_until find_flush || return 1
 	read -r flush_index flush_time <"$work/flush"
 	before_flush=$(date --utc --date "$flush_time - 0.001 seconds" +%FT%T.%3NZ)
-	tell_copy 2 INDEX "$flush_index" && expect $'apples\n\nyes' cli 2 MGET cart:1 visits later &&
+	tell_copy 2 INDEX "$flush_index" && expect $'apples\n7\nyes' cli 2 MGET cart:1 visits later &&
 		wait_until expect $'1\ncart:3' cli 2 FT.SEARCH carts '@item:{plums}' NOCONTENT
 }
 
