@@ -7,7 +7,7 @@ import (
 )
 
 // Desk answers requests on behalf of a node that cannot start yet because it is waiting for peers, its archive or an
-// operator. Its methods do not block.
+// operator. Only Raft may block, while the node checks the source of a recovery plan.
 type Desk interface {
 	// WaitsFor returns a one-line reason for the wait, or "" if it is not yet known.
 	WaitsFor() string
