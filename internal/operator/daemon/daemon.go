@@ -151,7 +151,6 @@ func (p *process) serve(s *settings.Node, version string) error {
 	}
 	p.env.Notify(p.signals, syscall.SIGTERM, syscall.SIGINT) // a signal may follow the announcement at once
 	announce(s, version, node.Status(), cfg, logger)
-	r.wanted = watchDirRequests(ctx, s, node)
 	return r.wait()
 }
 
@@ -165,7 +164,6 @@ type running struct {
 	logger   *zap.Logger
 	dataDir  string
 	stopWait time.Duration
-	served   chan error      // why a server has ended
-	shutdown chan struct{}   // closed by the command SHUTDOWN
-	wanted   <-chan struct{} // closed when the node must release its data directory
+	served   chan error    // why a server has ended
+	shutdown chan struct{} // closed by the command SHUTDOWN
 }

@@ -28,7 +28,7 @@ const (
 )
 
 func needsRestart(err error) bool {
-	return errors.As(err, new(*damage.Marked)) || errors.Is(err, errLent) || errors.Is(err, damage.ErrSuperseded)
+	return errors.As(err, new(*damage.Marked)) || errors.Is(err, damage.ErrSuperseded)
 }
 
 func isRemoval(err error) bool { return errors.As(err, new(*redoubt.RemovedError)) }

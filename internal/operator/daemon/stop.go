@@ -36,9 +36,6 @@ func (r *running) wait() error {
 		r.awaitSpare()
 	case <-r.shutdown:
 		r.logger.Info("stopping", zap.String("command", "SHUTDOWN"))
-	case <-r.wanted:
-		r.closeForRestart()
-		return errLent
 	case failure = <-r.served:
 	case <-r.node.Failed():
 		failure = r.node.Err()
