@@ -100,7 +100,9 @@ type Answer struct {
 	// Known has the Raft addresses at which a starting node has found or expects the other members.
 	Known        []string `json:"known,omitempty"`
 	ArchiveForks bool     `json:"archive_forks,omitempty"`
-	FreeBytes    uint64   `json:"free_bytes,omitempty"`
+	// ArchivedUntil is when the archive of an empty initial member was last written, in Unix milliseconds.
+	ArchivedUntil int64  `json:"archived_until,omitempty"`
+	FreeBytes     uint64 `json:"free_bytes,omitempty"`
 }
 
 // Roster decodes Membership. It is zero if that is missing or unreadable.

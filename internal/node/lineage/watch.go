@@ -32,6 +32,7 @@ type Watch struct {
 
 	state    decide.Archive
 	why      error
+	newest   time.Time
 	nextLook time.Duration
 }
 
@@ -52,6 +53,10 @@ func (w *Watch) Look(ctx context.Context) (state decide.Archive, why error) {
 	w.nextLook = w.Clock() + lookInterval
 	return w.state, w.why
 }
+
+// ArchivedUntil returns when the archive of the node's shard was last written according to Look, in Unix milliseconds, or
+// 0.
+func (w *Watch) ArchivedUntil() int64 { return max(w.newest.UnixMilli(), 0) }
 
 // identify finds out whether there was an earlier cluster, and which shard it was.
 func (w *Watch) identify(ctx context.Context) (shard.ID, decide.Archive, error) {
@@ -140,10 +145,11 @@ func (w *Watch) describeHistory(ctx context.Context, id shard.ID) error {
 			"restore a backup, or give up its keys with SHARD REPAIR LOST %[1]d", id)
 	}
 	own := archives[i]
+	w.newest = own.Lines.Newest()
 	advice := "Bring back the data directories, or run `redoubt recover --plan`"
 	if foreign := own.CheckOwner(w.Installation, w.Installation); foreign != nil {
 		advice = "Its " + foreign.Error()
 	}
 	return fmt.Errorf("the archive %s has an earlier cluster, and was last written at %s. %s", own.Store,
-		history.FormatTime(own.Lines.Newest().UnixMilli()), advice)
+		history.FormatTime(w.ArchivedUntil()), advice)
 }

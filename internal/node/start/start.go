@@ -38,7 +38,7 @@
 //
 // The starter and its survey are owned by one goroutine. Only the inquiry.Agent is shared, with the
 // goroutines that answer peers and clients, and it has its own mutex. The directory is not locked while the node waits,
-// so that tools such as `redoubt recover` can work on it. For that reason enter inspects it again after taking the
+// so that tools such as `redoubt restore` can work on it. For that reason enter inspects it again after taking the
 // lock, and starts over if it has changed.
 //
 // See package recovery for tokens, node/healing.go for how a running node returns here, and package rival for the checks
@@ -194,6 +194,13 @@ func (s *starter) run(ctx context.Context) error {
 
 func (s *starter) openAgent(peers *transport.TCP) {
 	s.waitsFor = "the node asks the other nodes and its archive"
+	s.lineage = &lineage.Watch{
+		Location:     s.cfg.Sources.Archive,
+		Installation: s.cfg.Installation,
+		Founders:     append(slices.Collect(maps.Values(s.cfg.Cluster)), s.cfg.RaftAdvertise),
+		AskHome:      s.cfg.AskHome,
+		Clock:        clock.Steady(),
+	}
 	s.survey = &survey{cfg: &s.cfg, settings: s.settings}
 	s.agent = inquiry.NewAgent(peers, s.cfg.Client.Secrets, s.answer())
 	s.agent.SetResponder(s.newResponder())
@@ -210,13 +217,6 @@ func (s *starter) openAgent(peers *transport.TCP) {
 		s.survey.add(slices.Concat(s.recovery.Members, s.recovery.Unseen)...)
 		s.survey.add(cmp.Or(s.recovery.Builder, s.settings.Addr))
 		s.recoverer = s.newRecoverer()
-	}
-	s.lineage = &lineage.Watch{
-		Location:     s.cfg.Sources.Archive,
-		Installation: s.cfg.Installation,
-		Founders:     append(slices.Collect(maps.Values(s.cfg.Cluster)), s.cfg.RaftAdvertise),
-		AskHome:      s.cfg.AskHome,
-		Clock:        clock.Steady(),
 	}
 }
 
@@ -241,6 +241,7 @@ func (s *starter) answer() inquiry.Answer {
 	a.NodeID = s.settings.FounderID
 	a.Waiting = s.waitsFor
 	a.Archive = archiveNames[s.archive]
+	a.ArchivedUntil = s.lineage.ArchivedUntil()
 	a.FreeBytes = s.freeBytes
 	a.Known = slices.Clone(s.survey.known)
 	a.Copy = new(s.ownCopy())

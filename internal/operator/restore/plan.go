@@ -420,6 +420,14 @@ func (p *planner) timelines(ctx context.Context, sh *shardScene) (options []opti
 		i = slices.IndexFunc(sh.members, func(m member) bool { return m.ArchiveAt != "" })
 	}
 	builder := sh.members[max(i, 0)]
+	end := sh.archive.Lines.Newest()
+	longest := slices.MaxFunc(sh.members, func(a, b member) int { return cmp.Compare(a.ArchivedUntil, b.ArchivedUntil) })
+	needsEnd := p.at.IsZero() || p.at.After(end)
+	if needsEnd && longest.ArchivedUntil > max(end.UnixMilli(), 0) {
+		p.notes = append(p.notes, fmt.Sprintf("The archive of %s has writes until %s, which the one read here lacks. "+
+			"Run the plan with the settings of that node.", longest.RaftAddr, history.FormatTime(longest.ArchivedUntil)))
+		return nil
+	}
 	for _, head := range sh.archive.Lines.Heads() {
 		point, err := sh.archive.Point(ctx, p.keys, head, p.at)
 		var keep history.Copy

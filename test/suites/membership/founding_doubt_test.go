@@ -77,11 +77,7 @@ func TestRequestForAPlaceDoesNotPreventARestore(t *testing.T) {
 			askForReplacement(p)
 		}
 		c[2].DropVolume()
-		moment := time.Now().UTC().Format(time.RFC3339Nano)
-		for _, p := range c {
-			p.Args = append(p.Args, "--restore-to", moment)
-			p.Launch()
-		}
+		harness.Recover(harness.Token(t, c[2].Process, "Keep timeline"), c[0].Process, c[1].Process, c[2].Process)
 		for _, p := range c {
 			harness.AwaitKeyCount(t, p.Process, 1, "archived")
 		}

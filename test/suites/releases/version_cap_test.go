@@ -81,9 +81,10 @@ func TestRecoveryKeepsRisenVersion(t *testing.T) {
 	harness.Nodes{p}.AwaitCap(t, harness.ReleasedVersion, "1")
 	p.RestartWith(nil)
 	harness.Nodes{p}.AwaitCap(t, harness.NewestVersion, "")
-	id := p.RaftField("cluster")
 	p.Kill()
-	harness.MustRun(t, "recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", id)
+	volume := p.SnapshotVolume()
+	p.DropVolume()
+	harness.MustRun(t, "restore", "--from", volume, "--data-dir", p.Dir)
 	p.RestartWith(harness.CapAt(harness.ReleasedVersion))
 	p.MustDo("SET", "key", "value")
 	if holders := p.RaftField("version_held_by"); holders != "" {
@@ -223,7 +224,7 @@ func testSingleNodeReturns(t *testing.T, r firstrelease.Release, old string) {
 	load.exchange(p, load.kill, harness.Binary)
 	load.end()
 	p.MustDo("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-flushall")
-	backup, id := filepath.Join(t.TempDir(), "backup"), p.RaftField("cluster")
+	backup := filepath.Join(t.TempDir(), "backup")
 	harness.MustRun(t, "backup", "--addr", p.Addr, "--out", backup)
 	p.Kill()
 
@@ -235,10 +236,7 @@ func testSingleNodeReturns(t *testing.T, r firstrelease.Release, old string) {
 		t.Fatalf("the release restores: %v: %s", err, out)
 	}
 	harness.MustRun(t, "restore", "--from", backup, "--data-dir", restored.Dir)
-	if err := os.CopyFS(recovered.Dir, os.DirFS(p.Dir)); err != nil {
-		t.Fatal(err)
-	}
-	harness.MustRun(t, "recover", "--data-dir", recovered.Dir, "--lose-what-was-not-copied", id)
+	harness.MustRun(t, "restore", "--from", p.Dir, "--data-dir", recovered.Dir)
 	for _, p := range []*harness.Node{restored, recovered} {
 		p.Start()
 		p.MustDo("SET", "key", "value")

@@ -61,7 +61,9 @@ func TestLostHomeTakesLoginsOfOtherShard(t *testing.T) {
 		replaceUser(t, "former", "present", home, second)
 		home.Kill()
 		home.DropVolume()
-		home.Launch()
+		home.Start()
+		home.MustDo("SET", "unrelated", "1") // it has bootstrapped an empty cluster
+		time.Sleep(5 * time.Second)          // and reports the epoch of its election
 		harness.Recover(harness.Token(t, home, "Keep the backup", "--from", backup+".shard1"), home)
 		awaitLogged(t, home, "the restored cluster serves keys")
 		wantRepair(t, home, "")

@@ -68,7 +68,7 @@ const (
 	NotFirst           Reason = "the first initial member, {peer}, has to begin"
 	Listening          Reason = "members of an earlier cluster may still connect"
 	Announcing         Reason = "the other initial members have to agree on the id of the cluster"
-	DirRequested       Reason = "a command such as `redoubt recover` has locked the data directory"
+	DirRequested       Reason = "a command such as `redoubt restore` has locked the data directory"
 	HasLostWrites      Reason = history.Conflict + " that the cluster of {peer} lacks. " + history.PlanAdvice
 	Occupied           Reason = "two processes have the same id, so stop one of them"
 )

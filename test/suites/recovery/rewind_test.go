@@ -19,15 +19,6 @@ import (
 	"redoubt/test/ports"
 )
 
-// relaunchOver kills the nodes, and starts them on their data with a moment to restore.
-func relaunchOver(moment string, nodes ...*nodetest.Process) {
-	for _, p := range nodes {
-		p.Kill()
-		p.Env = append(p.Env, "REDOUBT_OVERWRITE_TO="+moment)
-		p.Launch()
-	}
-}
-
 // rewind plans a return to a moment at the first node, and restarts the nodes with the token, which it returns.
 func rewind(t *testing.T, moment string, nodes ...*nodetest.Process) string {
 	t.Helper()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -160,6 +161,9 @@ func TestTokenRestoresLongerArchive(t *testing.T) {
 		harness.SetArchived(t, nodes[1], "second")
 		awaitNoLag(t, nodes[1:]...)
 		launchWaiting(t, nodes...)
+		if out := harness.Plan(nodes[0]); strings.Contains(out, "--recovery") || !strings.Contains(out, "has writes until") {
+			t.Errorf("the plan for the shorter archive is:\n%s", out)
+		}
 		harness.Recover(harness.Token(t, nodes[1], "Keep timeline.*Recommended"), nodes...)
 		for _, p := range nodes {
 			harness.AwaitKeyCount(t, p, 1, "second")
