@@ -41,18 +41,6 @@ func (g *Group) ReportArchive(location string, t history.Timeline) {
 	g.mail.deliverReport(&history.Report{Holder: history.Holder{Addr: location}, Timeline: t})
 }
 
-// AcceptLoss gives up the writes that the cluster has lost at a fork. Errors: see Change.
-func (g *Group) AcceptLoss(fork history.ForkID, timeout time.Duration) error {
-	switch halt := g.Halt(); {
-	case !halt.Concerns(fork):
-		return &RefusalError{fmt.Sprintf("this node is not halted by the loss %v: see redoubt status", fork)}
-	case halt.Member.Node != g.peers.self:
-		return &RefusalError{fmt.Sprintf("this node has the lost writes: send the command to %v", halt.Member)}
-	}
-	event := history.Event{Waiver: &history.Waiver{Fork: fork, Time: g.TimeOfDay().UnixMilli()}}
-	return g.requests.commit(request{History: &event}, timeout, func() bool { return !g.Halt().Concerns(fork) })
-}
-
 // Record logs a Loss or a Foreign fork that was found outside the group, unless the log has it already or the cluster
 // version predates gate.Clones. Errors: see Change.
 func (g *Group) Record(e history.Event, timeout time.Duration) error {

@@ -240,7 +240,7 @@ var serverCommands = []Spec{
 		Origin:     RedoubtOnly,
 		Help: []string{
 			"ACCEPT-LOSS <id>",
-			"    Gives up the lost writes that have halted the cluster. `redoubt status` names them.",
+			"    Always fails. To end a halt, run `redoubt recover --plan`.",
 			"ADD <id|*> <raft-address> [<client-address>] [LEARNER|VOTER]",
 			"    Adds a member, under that id or the next one, and returns the id. Start its node with --join.",
 			"    A voter is a learner until it has caught up.",
@@ -269,7 +269,8 @@ var serverCommands = []Spec{
 			"VERIFY", "    Compares all rows of this node with their sums, and returns the log index of what it read.",
 		},
 		Sub: []Spec{
-			raftSpec("ACCEPT-LOSS", 3, "Accepts the write loss that halted the cluster.").withSyntax("id").
+			// Logged ACL rules may name this subcommand.
+			raftSpec("ACCEPT-LOSS", 3, "Always fails, and points to the recovery plan.").withSyntax("id").
 				beginsWith(gate.Epochs, "0.10.0").unlogged(),
 			raftSpec("ADD", -4, "Adds a member to the cluster.").withSyntax(
 				"id raft-address [client-address] [role: LEARNER | VOTER]"),
