@@ -350,18 +350,30 @@ func TestSuccessorInArchive(t *testing.T) {
 	wroteAt := func(ms int64) history.Copy {
 		return history.Copy{Cluster: ours}.UpTo(9, history.Write{Index: 9, Time: ms})
 	}
+	successor := childOfOurs(running(Member{1, self, 0}))
+	successor.Supersedes = true
+	successor.Copy.Parent.Index = 9
+	successor.Copy.Descent.Consent.GiveUp(history.Lost(successor.Copy, wroteAt(began-1)))
 	for name, c := range map[string]struct {
 		own  int64
 		peer Peer
 		want Action
 	}{
 		"replaced":            {began - 1, Peer{State: HasData, Copy: wroteAt(began - 1)}, Wait},
+		"successor answers":   {began - 1, successor, TakePlace},
 		"own later write":     {began + 1, Peer{State: Absent}, Resume},
 		"peer's later write":  {began - 1, Peer{State: HasData, Copy: wroteAt(began + 1)}, Resume},
 		"idle, and it serves": {began - 1, Peer{State: Running, Copy: wroteAt(1), View: View{HasLeader: true}}, Resume},
 	} {
 		dir := Directory{Condition: Sound, ClusterID: ours, NodeID: 1}
-		d := Decide(Facts{Dir: dir, Copy: wroteAt(c.own), Peers: []Peer{c.peer}, SuccessorBegan: began, Overdue: true})
+		d := Decide(Facts{
+			Dir:            dir,
+			Settings:       Settings{Addr: self, FounderID: 1, SelfHeal: true},
+			Copy:           wroteAt(c.own),
+			Peers:          []Peer{c.peer},
+			SuccessorBegan: began,
+			Overdue:        true,
+		})
 		if d.Action != c.want {
 			t.Errorf("%s: got %+v, want %s", name, d, c.want)
 		}

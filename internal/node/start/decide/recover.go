@@ -44,7 +44,8 @@ func (f Facts) isReplacedInArchive() bool {
 	isInUse := func(p *Peer) bool {
 		return p.Copy.Cluster == f.Dir.ClusterID && (p.View.HasLeader || hasLaterWrite(p.Copy))
 	}
-	return f.SuccessorBegan != 0 && !hasLaterWrite(f.Copy) && f.find(isInUse) == nil
+	hasSuccessor := f.SuccessorBegan != 0 && f.Dir.ClusterID != 0 // follow, or the operator, may have emptied it
+	return hasSuccessor && !hasLaterWrite(f.Copy) && f.find(isInUse) == nil
 }
 
 // isSuccessor reports whether a peer belongs to the cluster that takes the place of this node's.
