@@ -123,7 +123,8 @@ func (w Watch) isFormerPeer(a inquiry.Answer, own history.Copy) bool {
 		return m.RaftAddr == own.Holder.Addr && m.Incarnation != 0
 	})
 	hasBootstrapped := id.Members == nil && !id.Restored
-	return hadAddress && hasBootstrapped && a.Created < id.Created
+	isOlder := !a.Restored && a.Created < id.Created // a restored directory does not record its age
+	return hadAddress && hasBootstrapped && isOlder
 }
 
 // checkBootstrap halts the cluster if a node that it has never admitted holds unrelated writes. The initial members then
