@@ -86,8 +86,8 @@ func (f *bootstrapGuard) explain() string {
 	for _, id := range slices.Sorted(maps.Keys(f.awaited)) {
 		names = append(names, fmt.Sprintf("node %d at %s", id, f.awaited[id]))
 	}
-	return "a new cluster needs all of its initial members once, because any of them may hold the data of an earlier " +
-		"one. It waits for " + strings.Join(names, " and ")
+	return "a new cluster needs all of its initial members at the same time, because any of them may hold the data of " +
+		"an earlier one. It waits for " + strings.Join(names, " and ")
 }
 
 // end ends the wait because the others have bootstrapped the cluster, and may need this node's vote.

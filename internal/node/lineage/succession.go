@@ -104,32 +104,47 @@ func ReadOutlines(ctx context.Context, store objectstore.Store) (archive.Outline
 func FindSuccessor(
 	ctx context.Context, location objectstore.Store, installation string, cluster archive.ClusterID,
 ) (*archive.Outline, error) {
-	ids, err := archive.ListShards(ctx, location)
-	if err != nil {
+	reader, err := findArchive(ctx, location, cluster)
+	// Every restart comes here, so the manifests settle the usual case.
+	follows := func(line archive.Line) bool { return line.Follows(cluster) }
+	if reader == nil || !slices.ContainsFunc(reader.Lines(), follows) {
 		return nil, err
 	}
-	for _, id := range append(ids, uint32(shard.Home)) {
-		reader, err := archive.OpenReader(ctx, archive.ShardStore(location, id), archive.Identities{})
-		if errors.Is(err, archive.ErrNoArchive) {
-			continue
+	lines, err := reader.Outlines(ctx)
+	next, found := lines.Successor(cluster)
+	if !found || next.Owner() != installation || slices.Contains(lines.Heads().Clusters(), cluster) {
+		return nil, err
+	}
+	return &next, nil
+}
+
+// probeTimeout is how long an unreachable archive delays a restart.
+const probeTimeout = 2 * time.Second
+
+// findArchive returns the archive of the shard that has a cluster's timeline, or nil.
+func findArchive(ctx context.Context, location objectstore.Store, cluster archive.ClusterID) (*archive.Reader, error) {
+	open := func(ctx context.Context, id uint32) (*archive.Reader, error) {
+		store := objectstore.Timed(archive.ShardStore(location, id))
+		reader, err := archive.OpenReader(ctx, store, archive.Identities{})
+		isOwn := func(line archive.Line) bool { return line.Cluster == cluster }
+		if errors.Is(err, archive.ErrNoArchive) || err == nil && !slices.ContainsFunc(reader.Lines(), isOwn) {
+			return nil, nil
 		}
-		if err != nil {
-			return nil, err
-		}
-		// Every restart comes here, so the manifests settle the usual case.
-		follows := func(line archive.Line) bool { return line.Follows(cluster) }
-		if !slices.ContainsFunc(reader.Lines(), follows) {
-			continue
-		}
-		lines, err := reader.Outlines(ctx)
-		if err != nil || slices.Contains(lines.Heads().Clusters(), cluster) {
-			return nil, err
-		}
-		if next, found := lines.Successor(cluster); found && next.Owner() == installation {
-			return &next, nil
+		return reader, err
+	}
+	probe, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	if home, err := open(probe, uint32(shard.Home)); home != nil || err != nil {
+		return home, err
+	}
+	ids, err := archive.ListShards(ctx, objectstore.Timed(location))
+	slices.Sort(ids)
+	for _, id := range slices.Backward(ids) { // a removed shard at the same addresses may have had the same cluster ID
+		if reader, err := open(ctx, id); reader != nil || err != nil {
+			return reader, err
 		}
 	}
-	return nil, nil
+	return nil, err
 }
 
 // Succession decides whether a manually restored or recovered cluster replaces the archived cluster or is only a copy

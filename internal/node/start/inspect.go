@@ -70,8 +70,6 @@ func (s *starter) findSuccessor(ctx context.Context) int64 {
 	if s.cfg.Sources.Archive == nil || cluster == 0 || s.directory().Foreign {
 		return 0
 	}
-	ctx, cancel := context.WithTimeout(ctx, archiveCheckTimeout)
-	defer cancel()
 	next, err := lineage.FindSuccessor(ctx, s.cfg.Sources.Archive, s.cfg.Installation, cluster)
 	if err != nil {
 		s.cfg.Logger.Warn("starting without checking the archive for a successor", zap.Error(oneline.Error(err)))

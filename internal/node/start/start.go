@@ -292,8 +292,6 @@ const (
 	// resumeWait, plus two election timeouts, is how long a node that could resume or refuse waits for a better option
 	// such as healing.
 	resumeWait = 5 * time.Second
-	// archiveCheckTimeout bounds the archive check of a node that goes on even if the archive is unreachable.
-	archiveCheckTimeout = 2 * time.Second
 	// progressInterval is how often a long startup step logs that it is still running.
 	progressInterval = 10 * time.Second
 )
@@ -377,6 +375,11 @@ func (s *starter) roundLimit(waited time.Duration) time.Duration {
 }
 
 func (s *starter) inspectArchive(ctx context.Context) {
+	if s.settings.BoundedWait {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, s.cfg.RequestTimeout)
+		defer cancel()
+	}
 	defer s.logProgress(ctx, "still reading the archive")()
 	s.archive, s.archiveWhy = s.lineage.Look(ctx)
 }

@@ -21,7 +21,7 @@ type survey struct {
 	agent    *inquiry.Agent
 
 	own            history.Copy
-	seeksSuccessor bool // see datadir.Identity.Superseded
+	seeksSuccessor bool // the directory or the archive shows one
 
 	known   []string        // Raft addresses from the configuration, the directory and earlier answers
 	hadData map[string]bool // addresses whose last answer showed a cluster; kept while they are unreachable
