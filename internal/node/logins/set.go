@@ -34,7 +34,7 @@ type State interface {
 
 // Set holds the logins of a state. It contains password hashes, and so may go only where snapshots go.
 type Set struct {
-	// Version orders the sets of one shard. It grows with every change, also across restores.
+	// Version orders the sets of one cluster. Between clusters, see AsOf.
 	Version uint64 `json:"version"`
 	// Users has the stored rules of each user, by startup.User.
 	Users map[string][]byte `json:"users"`
@@ -63,8 +63,17 @@ func Of(state State) (*Set, error) {
 // empty one that nodes bootstrap after they have lost everything.
 func Continues(other, keep history.Copy) bool {
 	lacking := history.Lost(other, keep)
-	hasBranchedOff := lacking.After.Index != 0 && other.Newest().Time > keep.Newest().Time
+	hasBranchedOff := lacking.After.Index != 0 && AsOf(other) > AsOf(keep)
 	return lacking.IsEmpty() || hasBranchedOff
+}
+
+// AsOf returns the time up to which a copy knows the logins, in Unix milliseconds. A token gives its cluster the newest
+// ones, even if it rewinds the writes and Set.Version.
+func AsOf(c history.Copy) int64 {
+	if consent := c.Descent.Consent; consent.Choice != 0 {
+		return max(c.Newest().Time, consent.Expires-history.ChoiceLifetime.Milliseconds())
+	}
+	return c.Newest().Time
 }
 
 // Differences returns the printable names of the users that two sets do not have in common, in order.

@@ -21,18 +21,30 @@ import (
 
 // laterLogins is what the copies that continue a source know about logins: see package logins.
 type laterLogins struct {
-	isKnown bool        // some copy continues the source, or it is the archive
-	newest  *logins.Set // nil unless isKnown, or if they are those of the source
-	holder  history.Holder
+	isKnown bool         // some copy continues the source, or it is the archive
+	newest  *logins.Set  // nil unless isKnown, or if they are those of the source
+	source  history.Copy // of newest
 }
 
-// add keeps the newest set. The time of a copy would not do: one that was reverted has later writes and earlier users.
-func (l *laterLogins) add(set *logins.Set, holder history.Holder) {
+// add keeps the newest set.
+func (l *laterLogins) add(set *logins.Set, of history.Copy) {
 	l.isKnown = true
-	if set != nil && (l.newest == nil || set.Version >= l.newest.Version) {
+	if set != nil && !l.covers(set, of) {
 		l.newest = set
-		l.holder = holder
+		l.source = of
 	}
+}
+
+// covers reports whether the newest set so far is at least as new as that of a copy. Within a cluster, the time would not
+// do: a copy that was reverted has later writes and earlier users.
+func (l *laterLogins) covers(set *logins.Set, of history.Copy) bool {
+	switch {
+	case l.newest == nil:
+		return false
+	case l.source.Cluster == of.Cluster:
+		return l.newest.Version >= set.Version
+	}
+	return logins.AsOf(l.source) >= logins.AsOf(of)
 }
 
 // loginCalls returns the function that decides on the logins of a state that is restored from keep.
@@ -47,18 +59,18 @@ func (r *Recoverer) loginCalls(
 		}
 		record, _ := shard.Decode(m.Ownership()) // Of has decoded it
 		switch {
-		case later.newest != nil && later.newest.Version >= own.Version:
+		case later.covers(own, keep):
 		case later.isKnown, record != nil && record.Self != shard.Home: // a shard follows its home shard
 			return nil, nil
 		default:
-			later.newest, later.holder = r.askOtherShards(ctx, record)
+			later.newest, later.source.Holder = r.askOtherShards(ctx, record)
 		}
 		if later.newest == nil {
 			return r.configureLogins(own)
 		}
 		if names := own.Differences(later.newest); len(names) > 0 {
 			r.Logger.Warn("these logins have changed since the restored state, and are not rewound",
-				zap.Strings("users", names), zap.Stringer("from", later.holder))
+				zap.Strings("users", names), zap.Stringer("from", later.source.Holder))
 		}
 		return logins.Carry(m, own, later.newest), nil
 	}, err
@@ -99,7 +111,7 @@ func (r *Recoverer) findLaterLogins(
 			return later, fmt.Errorf("ask %s for its logins: %w", c.Holder.Addr, err)
 		}
 		if set != nil {
-			later.add(set, c.Holder)
+			later.add(set, c)
 			asked = append(asked, c)
 		}
 	}
@@ -126,7 +138,7 @@ func (r *Recoverer) findLaterLogins(
 				zap.Error(oneline.Error(err)))
 		}
 		if err == nil || set != nil {
-			later.add(set, head.Holder)
+			later.add(set, head)
 		}
 	}
 	return later, nil

@@ -263,3 +263,25 @@ func TestRestoreStopsBeforeItsTime(t *testing.T) {
 		harness.StartRestored(t, "--from", archive, "--at", at).AwaitValue("early", "1")
 	})
 }
+
+// The first rewind goes back too far. The second returns to a state that the cluster of the first has never had.
+func TestSecondRewindKeepsLoginsRevoked(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		nodes := startWithUsers(t, 1, "--archive", t.TempDir())
+		p := nodes[0]
+		harness.SetArchived(t, p, "early")
+		tooEarly := passMoment()
+		addUser(p, "intruder", "secret")
+		p.MustDo("SET", "wanted", "1")
+		right := passMoment()
+		p.MustDo("ACL", "DELUSER", "intruder")
+		harness.SetArchived(t, p, "accident")
+		rewind(t, tooEarly, p)
+		harness.AwaitKeyCount(t, p, 1, "early", "wanted")
+		rewind(t, right, p)
+		harness.AwaitKeyCount(t, p, 2, "early", "wanted", "accident")
+		if _, err := doAs(p, "intruder", "secret", "PING"); err == nil {
+			t.Error("the second rewind has revived a deleted user")
+		}
+	})
+}
