@@ -16,6 +16,9 @@ import (
 // lookupPause is the least time between two lookups of the access keys.
 const lookupPause = time.Second
 
+// rereadInterval is how often keys without an expiry time are looked up again. A tool may replace those in a file.
+const rereadInterval = time.Minute
+
 // errNoAnswer stands in for the outcome of a lookup that is still running.
 var errNoAnswer = errors.New("the source of the keys has not answered")
 
@@ -33,10 +36,10 @@ type keyCache struct {
 type lookup struct {
 	keys aws.Credentials // after a failure, the previous keys: only the store knows for sure when they expire
 	err  error
-	due  time.Time // of the next lookup; zero: never
+	due  time.Time // of the next lookup
 }
 
-func (l *lookup) isDue() bool { return !l.due.IsZero() && !time.Now().Before(l.due) }
+func (l *lookup) isDue() bool { return !time.Now().Before(l.due) }
 
 func newKeyCache(find func(context.Context) (aws.Credentials, error)) *keyCache {
 	k := &keyCache{find: find}
@@ -70,6 +73,8 @@ func (k *keyCache) renew() <-chan singleflight.Result {
 			next.due = time.Now().Add(lookupPause)
 		case keys.CanExpire:
 			next.due = time.Now().Add(max(time.Until(keys.Expires)/5*4, lookupPause))
+		default:
+			next.due = time.Now().Add(rereadInterval)
 		}
 		k.last.Store(next)
 		return nil, nil
