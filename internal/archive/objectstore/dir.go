@@ -12,12 +12,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/internal/storage/atomicfile"
+	"redoubt/internal/storage/engine"
 )
 
 // Dir is a Store in a directory, which the first Put creates. An object is a file that only its owner can read.
@@ -41,7 +41,7 @@ func (d Dir) Put(ctx context.Context, name string, r io.Reader, _ int64) error {
 		}
 		return atomicfile.Write(file, 0o600, source)
 	})
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if engine.IsFull(err) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	return err

@@ -20,6 +20,8 @@ const (
 	spoolPiece = 16 << 10
 	// freePerSpooled is the required ratio of free disk space to spooled bytes.
 	freePerSpooled = 3
+	// measureBytes is how much a spool writes between measurements of that space. Under a quota, each is costly.
+	measureBytes = 16 << 20
 )
 
 var errSpoolFull = errors.New("the reply exceeds the limits of its spool")
@@ -44,7 +46,9 @@ type spool struct {
 	taken int      // bytes of the first part that were read
 
 	file          *os.File
-	read, written int64 // offsets in the file
+	read, written int64  // offsets in the file
+	free          uint64 // bytes on the disk, as last measured
+	untilMeasured int64  // bytes that may be written before the next measurement
 }
 
 func (s *SpoolSpace) newSpool() *spool { return &spool{space: s, share: s.Budget.NewShare(nil)} }
@@ -61,11 +65,16 @@ func (s *spool) add(b []byte) error {
 		s.parts = append(s.parts, bytes.Clone(b))
 		return nil
 	}
-	free, err := s.space.FreeBytes(s.space.Dir)
-	if err != nil {
-		return err
+	s.untilMeasured -= size
+	if s.untilMeasured < 0 {
+		free, err := s.space.FreeBytes(s.space.Dir)
+		if err != nil {
+			return err
+		}
+		s.free = free
+		s.untilMeasured = measureBytes
 	}
-	if s.written+size > spoolMax || uint64(s.space.onDisk.Load()+size) > free/freePerSpooled {
+	if s.written+size > spoolMax || uint64(s.space.onDisk.Load()+size) > s.free/freePerSpooled {
 		return errSpoolFull
 	}
 	if err := s.open(); err != nil {
