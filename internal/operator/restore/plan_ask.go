@@ -101,6 +101,9 @@ func (p *planner) describeReturningLogins(o *option) (lines []string) {
 			"unedited.", o.step.Builder))
 }
 
+// announcedLogBytes is the size of a search that would otherwise make the plan look stuck.
+const announcedLogBytes = 64 << 20
+
 // addArchivedChanges adds the changes that are archived after the kept copy, and says what it could not read. It
 // includes abandoned timelines, because an earlier rewind has kept their changes.
 func (p *planner) addArchivedChanges(ctx context.Context, o *option, changes logins.Changes) (gaps []string) {
@@ -117,12 +120,15 @@ func (p *planner) addArchivedChanges(ctx context.Context, o *option, changes log
 			h, err = reader.History(ctx, line.Cluster)
 		}
 		var found logins.Changes
-		switch {
-		case err != nil:
-		case isKept:
-			found, err = offline.ArchivedChanges(ctx, offline.Options{}, h, o.keep.Durable+1)
-		default:
-			found, err = offline.ArchivedChanges(ctx, offline.Options{}, h, offline.FirstSince(h, since))
+		if err == nil {
+			first := o.keep.Durable + 1
+			if !isKept {
+				first = offline.FirstSince(h, since)
+			}
+			if bytes := h.LogBytes(first, h.End()); bytes > announcedLogBytes {
+				fmt.Fprintf(p.site.Env.Stderr(), "Searching %d MB of archived log for changed logins.\n", bytes>>20)
+			}
+			found, err = offline.ArchivedChanges(ctx, offline.Options{}, h, first)
 		}
 		for _, c := range found {
 			if isKept || c.Time > since.UnixMilli() {
