@@ -137,7 +137,8 @@ func (r *Rollout) checkSeen(ctx context.Context, g *group) error {
 	}
 	if g.buildVersion < gate.Released {
 		return final{
-			fmt.Errorf("%s runs a release that this image cannot talk to: first upgrade with replicas=0", r.Set(g.number)),
+			fmt.Errorf("%s runs a release that this image cannot talk to: first upgrade with replicas=0",
+				r.Set(g.number)),
 		}
 	}
 	if g.demotion() == nil && r.hasDissenters(ctx, g.number) { // only this change lets them recover
