@@ -357,20 +357,6 @@ groups:
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Requests wait for over a second. It is a warning if only costly requests wait."
           description: "Fix or stop the named client. If none is named then look up the phase in the guide to slow commands."
-      - alert: RedoubtRestoreArmed
-        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-armed"})
-        for: 1m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The deprecated --restore-over is set, so any new --restore-to overwrites the data."
-          description: "Remove --restore-over. Use redoubt recover --plan to restore over data."
-      - alert: RedoubtRestoreRefused
-        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-refused"})
-        for: 1m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Nothing was restored, because the requested time was in the future."
-          description: "Check its time zone. Correct or remove --overwrite-to."
       - alert: RedoubtRestoreWaiting
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-waiting"})
         for: 15s
