@@ -326,7 +326,7 @@ func (c Config) validate() error {
 			raftnode.VersionMin, raftnode.VersionMax, c.MaxClusterVersion)
 	case c.MaxClusterVersion < raftnode.VersionMin && !c.allowsOldVersions():
 		return fmt.Errorf("max cluster version must be from %d to %d, not %d: this build cannot be rolled back that "+
-			"far. To keep the way back, upgrade to the last release first; otherwise remove Config.MaxClusterVersion",
+			"far. To keep the way back, upgrade to the last release first; otherwise remove the limit",
 			raftnode.VersionMin, raftnode.VersionMax, c.MaxClusterVersion)
 	case c.SnapshotLogBytes < 64<<10:
 		return fmt.Errorf("snapshot log bytes must be at least 64 KiB, not %d", c.SnapshotLogBytes)

@@ -111,7 +111,7 @@ func TestOldVersionLimit(t *testing.T) {
 	before := describeFiles(t, p.Dir)
 	for _, version := range []int{gate.First, gate.Released - 1} {
 		p.Env = append(harness.CapAt(fmt.Sprint(version)), nodetest.OldVersionsVariable+"=")
-		harness.MustNotStart(t, p, "remove --max-cluster-version")
+		harness.MustNotStart(t, p, "cannot be rolled back that far")
 	}
 	if after := describeFiles(t, p.Dir); !slices.Equal(before, after) {
 		t.Errorf("the directory was %q, and is %q", before, after)
