@@ -158,7 +158,7 @@ func Open(o Options) (*Machine, error) {
 		return nil, err
 	}
 	env := &environment{exec: o.Exec, panicked: o.Panicked, sizes: o.Sizes, largeReads: newLargeReadSeats()}
-	env.halvings = cmp.Or(o.Halvings, o.Halvings)
+	env.halvings = cmp.Or(o.Sizes.Halvings, o.Halvings)
 	env.timestamp = o.ReadTimestamp
 	env.memoryShort = o.MemoryShort
 	env.exhausted = o.MemoryExhausted
