@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -99,6 +100,12 @@ func (e *fakeEngine) Do(req *fsm.Request) error {
 	} else {
 		e.mu.RLock()
 		defer e.mu.RUnlock()
+	}
+	req.Ran += int64(len(req.Calls)) * int64(time.Microsecond)
+	for i := 0; req.Borrowed && i < len(req.Calls); i++ { // a node has the copies in its log
+		for j, arg := range req.Calls[i].Args {
+			req.Calls[i].Args[j] = bytes.Clone(arg)
+		}
 	}
 	if record {
 		e.requests = append(e.requests, append([]fsm.Call(nil), req.Calls...))
@@ -243,7 +250,7 @@ func (e *fakeEngine) Status() nodeinfo.Status {
 func (e *fakeEngine) BriefStatus() nodeinfo.Status        { return e.Status() }
 func (e *fakeEngine) AwaitVersions(context.Context) error { return nil }
 func (e *fakeEngine) Durable() uint64                     { return math.MaxUint64 }
-func (e *fakeEngine) Deliveries() nodeinfo.Deliveries     { return &fakeDeliveries{} }
+func (e *fakeEngine) Deliveries() nodeinfo.Deliveries     { return leaderDeliveries{e} }
 
 func (e *fakeEngine) Observe(o fsm.Observer) { e.observer = o }
 
@@ -375,6 +382,28 @@ func (e *fakeEngine) WaitReplicas(ctx context.Context, n int) (int, error) {
 		<-ctx.Done()
 	}
 	return 1, ctx.Err()
+}
+
+// leaderDeliveries needs a leader, and no receipts.
+type leaderDeliveries struct{ engine *fakeEngine }
+
+func (d leaderDeliveries) Begin() (finish func() error, err error) {
+	if d.engine.View().Leader == 0 && d.engine.asked != nil {
+		d.engine.asked()
+	}
+	if d.engine.View().Leader == 0 {
+		return nil, nodeinfo.ErrNoLeader
+	}
+	return func() error { return nil }, nil
+}
+
+func (d leaderDeliveries) Attend() (stillReceiving func() bool, err error) {
+	if _, err := d.Begin(); err != nil {
+		return nil, err
+	}
+	d.engine.mu.RLock()
+	defer d.engine.mu.RUnlock()
+	return func() bool { return true }, d.engine.err
 }
 
 // testServer is a server on a loopback port.

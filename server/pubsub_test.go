@@ -157,7 +157,7 @@ func TestPublish(t *testing.T) {
 // Clients that may have missed a message are disconnected, except those that subscribe only to Sentinel events.
 func TestCutOff(t *testing.T) {
 	for name, lose := range map[string]func(s *testServer){
-		"a gap":      func(s *testServer) { s.engine.broadcastHandler.Lost(2) },
+		"a gap":      func(s *testServer) { s.engine.broadcastHandler.Missed(2) },
 		"a snapshot": func(s *testServer) { s.engine.observer.Skipped() },
 	} {
 		s := startServer(t, Config{})
