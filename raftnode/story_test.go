@@ -289,7 +289,7 @@ func (s *story) heal(args []string) {
 func (s *story) says(args []string) {
 	said := "nothing"
 	for _, e := range s.process(args[0]).logged.FilterMessageSnippet("no leader").All() {
-		said = fmt.Sprint(e.Message, " ", e.ContextMap()["nodes"])
+		said = e.Message
 	}
 	s.waiting = append(s.waiting, request{args[0] + " says", func() (bool, string) { return true, said }})
 }
