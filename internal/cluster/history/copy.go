@@ -48,6 +48,8 @@ type Descent struct {
 	Epochs    []Epoch `json:"epochs,omitempty"`
 	LastWrite Write   `json:"last_write,omitzero"`
 	Consent   Consent `json:"consent,omitzero"`
+	// LoginsAsOf is the last write of the copies whose logins a rewind has kept, in Unix milliseconds, or 0.
+	LoginsAsOf int64 `json:"logins_as_of,omitempty"`
 }
 
 // bootstrapEntries is how many entries a restore appends to the inherited ones. They hold no writes.
@@ -104,7 +106,7 @@ func (c Copy) Bequeath(consent Consent) Descent {
 	if last := len(epochs) - 1; last >= 0 {
 		epochs[last].Last = t.endOf(epochs[last])
 	}
-	return Descent{Epochs: epochs, LastWrite: c.Newest(), Consent: consent}
+	return Descent{Epochs: epochs, LastWrite: c.Newest(), Consent: consent, LoginsAsOf: c.Descent.LoginsAsOf}
 }
 
 // Branch identifies one side of a fork by the first epoch with entries that the kept copy lacks. The cluster ID alone

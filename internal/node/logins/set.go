@@ -67,14 +67,9 @@ func Continues(other, keep history.Copy) bool {
 	return lacking.IsEmpty() || hasBranchedOff
 }
 
-// AsOf returns the time up to which a copy knows the logins, in Unix milliseconds. A token gives its cluster the newest
-// ones, even if it rewinds the writes and Set.Version.
-func AsOf(c history.Copy) int64 {
-	if consent := c.Descent.Consent; consent.Choice != 0 {
-		return max(c.Newest().Time, consent.Expires-history.ChoiceLifetime.Milliseconds())
-	}
-	return c.Newest().Time
-}
+// AsOf returns the time up to which a copy knows the logins, in Unix milliseconds. After a rewind, that is later than its
+// last write.
+func AsOf(c history.Copy) int64 { return max(c.Newest().Time, c.Descent.LoginsAsOf) }
 
 // Differences returns the printable names of the users that two sets do not have in common, in order.
 func (s *Set) Differences(other *Set) (names []string) {

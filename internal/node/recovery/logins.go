@@ -24,11 +24,13 @@ type laterLogins struct {
 	isKnown bool         // some copy continues the source, or it is the archive
 	newest  *logins.Set  // nil unless isKnown, or if they are those of the source
 	source  history.Copy // of newest
+	asOf    int64        // the latest logins.AsOf of all copies
 }
 
 // add keeps the newest set.
 func (l *laterLogins) add(set *logins.Set, of history.Copy) {
 	l.isKnown = true
+	l.asOf = max(l.asOf, logins.AsOf(of))
 	if set != nil && !l.covers(set, of) {
 		l.newest = set
 		l.source = of
@@ -52,6 +54,7 @@ func (r *Recoverer) loginCalls(
 	ctx context.Context, opts offline.Options, keep history.Copy,
 ) (func(*fsm.Machine) ([]fsm.Call, error), error) {
 	later, err := r.findLaterLogins(ctx, opts, keep)
+	r.loginsAsOf = later.asOf
 	return func(m *fsm.Machine) ([]fsm.Call, error) {
 		own, err := logins.Of(m)
 		if err != nil {

@@ -80,10 +80,11 @@ type Recoverer struct {
 	Clock            func() time.Duration
 	Logger           *zap.Logger
 
-	backoff  await.Backoff
-	failure  error // reported until the backoff ends
-	isReady  bool
-	archives []lineage.Archive
+	backoff    await.Backoff
+	failure    error // reported until the backoff ends
+	isReady    bool
+	archives   []lineage.Archive
+	loginsAsOf int64 // of the last build: see history.Descent
 }
 
 // Prepare performs step 2, and returns the source once this node may build.
@@ -365,6 +366,7 @@ func (r *Recoverer) confirm(ctx context.Context, keep history.Copy, root string)
 		consent.Expires = r.Choice.Expires
 		consent.GivenUp = slices.Clone(consent.GivenUp)
 		id.Descent = keep.Bequeath(consent)
+		id.Descent.LoginsAsOf = max(id.Descent.LoginsAsOf, r.loginsAsOf)
 		// The new cluster knows less about its source than the source did, so it may see gaps where the check saw none.
 		for _, other := range copies {
 			if gap := history.Lost(id.Copy(), other); !gap.IsEmpty() {

@@ -285,3 +285,30 @@ func TestSecondRewindKeepsLoginsRevoked(t *testing.T) {
 		}
 	})
 }
+
+// The first token is built without the members that know of a revocation, and its cluster never serves.
+func TestUnfinishedRewindKeepsLoginsRevoked(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		nodes := startWithUsers(t, 3, "--self-heal", "--archive", t.TempDir())
+		harness.SetArchived(t, nodes[0], "early")
+		moment := passMoment()
+		harness.SetArchived(t, nodes[0], "accident")
+		nodes[0].Kill()
+		for _, p := range nodes[1:] {
+			p.Machine().SetArchiveDown(true)
+		}
+		mustDoAs(t, nodes[1], "", "ACL", "DELUSER", "former")
+		for _, p := range nodes[1:] {
+			p.Kill()
+			p.Machine().SetArchiveDown(false)
+		}
+		token := rewind(t, moment, nodes[0])
+		awaitInLog(t, nodes[0], "built a new cluster")
+		harness.Recover(token, nodes[1:]...)
+		for _, p := range nodes[1:] {
+			awaitInLog(t, p, "holds writes that the cluster of")
+		}
+		rewind(t, moment, nodes...)
+		wantLogins(t, nodes, []string{"steady old-secret"}, "former old-secret")
+	})
+}
