@@ -43,27 +43,22 @@ func survivorError(s Sighting) error {
 	return fmt.Errorf("%s, a member of the archived cluster, still answers and may have newer data", s.Addr)
 }
 
-// ownerAdvice follows an error of checkOwner.
+// ownerAdvice follows an ownerError.
 const ownerAdvice = "If this cluster is a copy, give it an empty Config.Archive. Set that name as " +
 	"Config.Installation only if it replaces the original for good"
 
 // CheckOwner returns an error if the archive belongs to an installation that has neither of two names.
 func (a Archive) CheckOwner(installation, renamedFrom string) error {
-	if err := checkOwner(a.Lines.Heads(), installation, renamedFrom); err != nil {
-		return fmt.Errorf("%w. %s", err, ownerAdvice)
+	for _, head := range a.Lines.Heads() {
+		if !history.Owns(installation, head.Owner(), renamedFrom) {
+			return fmt.Errorf("%w. %s", ownerError(head, installation), ownerAdvice)
+		}
 	}
 	return nil
 }
 
-// checkOwner returns an error if a timeline belongs to another installation.
-func checkOwner(lines archive.Outlines, installation string, formerNames ...string) error {
-	for _, line := range lines {
-		if owner := line.Owner(); !history.Owns(installation, owner, formerNames...) {
-			return fmt.Errorf("timeline %s belongs to the installation %q, not to %q", line.Cluster, owner,
-				installation)
-		}
-	}
-	return nil
+func ownerError(line archive.Outline, installation string) error {
+	return fmt.Errorf("timeline %s belongs to the installation %q, not to %q", line.Cluster, line.Owner(), installation)
 }
 
 // idleTimer measures how long an archive has been unchanged. It compares successive listings rather than timestamps,
@@ -164,8 +159,10 @@ func (s *Succession) IsCopy() bool { return s.isCopy != nil }
 // Check records a listing of the archive, and returns nil if the cluster may supersede its newest timelines.
 func (s *Succession) Check(ctx context.Context, lines archive.Outlines, now time.Duration) error {
 	heads := lines.Heads()
-	if s.isCopy == nil {
-		s.isCopy = checkOwner(heads, s.Installation)
+	// Nobody has consented, so even the lack of a name tells production from a drill that has one.
+	isForeign := func(head archive.Outline) bool { return head.Owner() != s.Installation }
+	if i := slices.IndexFunc(heads, isForeign); i >= 0 && s.isCopy == nil {
+		s.isCopy = ownerError(heads[i], s.Installation)
 	}
 	if s.isCopy != nil {
 		return s.isCopy

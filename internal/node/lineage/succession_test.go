@@ -5,13 +5,12 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"redoubt/internal/archive"
 )
 
 func TestCopyNeverSucceeds(t *testing.T) {
 	for name, tc := range map[string]struct {
 		installation string
+		isUnnamed    bool // the parent
 		running      []Sighting
 		writes       []time.Time
 		succeeds     bool
@@ -20,11 +19,16 @@ func TestCopyNeverSucceeds(t *testing.T) {
 		"late survivor":      {installation: "own", running: []Sighting{{"a:1", 1, false}}, succeeds: true},
 		"idle parent":        {installation: "own", running: []Sighting{{"a:1", 1, true}}},
 		"unreachable parent": {installation: "own", writes: []time.Time{minute(1)}},
+		"unnamed parent":     {installation: "trial", isUnnamed: true},
 		"other installation": {installation: "trial"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
-			l := s.serve(1, archive.Line{Cluster: 1, Created: minute(0), Installation: "own"}, "a:1")
+			parent := first
+			if !tc.isUnnamed {
+				parent.Installation = "own"
+			}
+			l := s.serve(1, parent, "a:1")
 			running := tc.running
 			ask := func(context.Context, []string) []Sighting { return slices.Clone(running) }
 			succession := Succession{Installation: tc.installation, Ask: ask}
