@@ -11,6 +11,7 @@ import (
 
 	"redoubt"
 	"redoubt/internal/archive"
+	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/operator/moment"
 	"redoubt/internal/redis/words"
 	"redoubt/internal/system/console"
@@ -49,6 +50,9 @@ func (a Archive) Find(ctx context.Context, cfg redoubt.Config, what Query) error
 			fmt.Fprintln(a.env().Stderr(), `Only the live timeline was searched. "redoubt archive list" shows the `+
 				"earlier ones, for --line.")
 		}
+		if err == nil && a.Line == 0 {
+			err = a.findInShards(ctx, cfg, query)
+		}
 		if found > 0 || err != nil {
 			return errors.Join(err, printErr)
 		}
@@ -61,6 +65,36 @@ func (a Archive) Find(ctx context.Context, cfg redoubt.Config, what Query) error
 		}
 		return err
 	})
+}
+
+// findInShards reports the matches in the archives of the other shards. Each logs its part of a flush at its own time,
+// and a rewind must precede the earliest. Their indexes mean nothing in this archive, so they go to standard error.
+func (a Archive) findInShards(ctx context.Context, cfg redoubt.Config, query redoubt.ArchiveQuery) error {
+	source, err := a.Source.AsArchive()
+	if err != nil {
+		return err
+	}
+	location, err := objectstore.Open(source.Location,
+		objectstore.S3Options{Endpoint: source.S3Endpoint, Region: source.S3Region})
+	if err != nil {
+		return err
+	}
+	ids, err := archive.ListShards(ctx, location)
+	for _, id := range ids {
+		source.Location = archive.ShardStore(location, id).String()
+		opened, err := redoubt.OpenArchive(ctx, source)
+		if err == nil {
+			err = opened.Find(ctx, cfg, 0, query, func(c redoubt.LoggedCall) bool {
+				fmt.Fprintf(a.env().Stderr(), "Shard %d has %s at %s, in database %d.\n", id, formatCall(c.Args),
+					archive.FormatTime(c.Time), c.DB)
+				return true
+			})
+		}
+		if err != nil {
+			fmt.Fprintf(a.env().Stderr(), "Shard %d was not searched: %v\n", id, err)
+		}
+	}
+	return err
 }
 
 func (what Query) parse() (q redoubt.ArchiveQuery, err error) {

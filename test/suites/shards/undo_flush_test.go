@@ -51,6 +51,7 @@ func TestUndoFlushOfShards(t *testing.T) {
 			copied.MustDo("SHARD", "REPAIR", "ALONE")
 			printed += runTool(t, "export", "--addr", copied.Addr, "--into", second.Any().Addr)
 		}
+		harness.MustContain(t, runTool(t, "archive", "find", archive, "--command", "FLUSHALL"), "Shard 2 has FLUSHALL at")
 		for _, key := range keys {
 			if got := fmt.Sprint(home.MustDo("LLEN", key), home.MustDo("TTL", key)); got != "3 -1" {
 				t.Errorf("%s has the length and TTL %s", key, got)
