@@ -1,7 +1,7 @@
 package settings
 
 import (
-	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -133,7 +133,7 @@ func flagFor(d *dynamic.Setting, value Value) Setting {
 func removed(name string, kind Kind, replacement string) Setting {
 	refuse := func(text string) (string, error) {
 		if text != "" && switchWords[strings.ToLower(text)] != "no" {
-			return "", errors.New("this setting was removed. Delete it. To get its effect, " + replacement)
+			return "", fmt.Errorf("this setting was removed (%s), so it must be empty or false", replacement)
 		}
 		return text, nil
 	}

@@ -407,6 +407,9 @@ func (p *planner) directories(sh *shardScene) (options []option) {
 		}
 		o.step.Builder = builder.RaftAddr
 		p.replace(&o, sh.except(builder.RaftAddr), sh.heads())
+		if slices.ContainsFunc(o.losses, func(l loss) bool { return l.Proven }) {
+			o.notes = append(o.notes, "It also keeps its own logins, even those that the lost writes have revoked.")
+		}
 		options = append(options, o)
 	}
 	return options
