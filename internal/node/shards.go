@@ -64,7 +64,7 @@ func (n *Node) applyAsShard(ctx context.Context, a link.Application) ([]byte, er
 	})
 }
 
-// mapRequest replaces the cluster ID in a request that only reads the map. Release 0.8.0 rejects it.
+// mapRequest replaces the cluster ID in a request that only reads the map.
 const mapRequest = "map"
 
 // askHome implements lineage.Watch.AskHome.

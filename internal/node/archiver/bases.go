@@ -26,8 +26,8 @@ const (
 	// agreeAfter is how long a node must remain the chosen snapshot maker before it starts. This gives the other nodes'
 	// reports time to arrive.
 	agreeAfter = 3 * reportInterval / 2
-	// confirmWait bounds how long a checkpoint waits for voters that do not report hashes, such as release 0.8.0. The
-	// leader's own corruption check runs several times in that period.
+	// confirmWait bounds how long a checkpoint waits for voters that do not report hashes. The leader's own corruption
+	// check runs several times in that period.
 	confirmWait = 8 * time.Second
 	// repairBackoffMax caps the backoff between replacements of flawed base snapshots. A faulty object store may damage
 	// every one of them.

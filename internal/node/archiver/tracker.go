@@ -83,7 +83,6 @@ type report struct {
 	WritingBase bool           `json:"basing"`
 	Parent      datadir.Parent `json:"parent,omitzero"`
 
-	// Release 0.8.0 reports none of the following.
 	Key    string       `json:"key,omitempty"`    // identifies the node's recipients
 	Urgent bool         `json:"urgent,omitempty"` // a base snapshot is needed immediately
 	State  archive.Hash `json:"state,omitzero"`   // see hashVerifier

@@ -1,6 +1,7 @@
 package embedding_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -77,7 +78,7 @@ func TestInstallationsGetDifferentIDs(t *testing.T) {
 }
 
 // TestLateFounderOpensBeforeThereIsALeader opens the nodes in turn, so no majority can form while the late founder
-// waits.
+// waits. Only a restored cluster serves before all founders have run.
 func TestLateFounderOpensBeforeThereIsALeader(t *testing.T) {
 	tier.E2E(t)
 	t.Parallel()
@@ -85,6 +86,13 @@ func TestLateFounderOpensBeforeThereIsALeader(t *testing.T) {
 	for i := range configs {
 		_ = configs[i].RaftListener.Close()
 		configs[i].RaftListener = nil
+	}
+	var backup bytes.Buffer
+	if _, err := open(t, redoubt.Config{DataDir: t.TempDir()}).Backup(background, &backup); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := redoubt.Restore(redoubt.Config{DataDir: configs[0].DataDir}, &backup); err != nil {
+		t.Fatal(err)
 	}
 	first, second := open(t, configs[0]), open(t, configs[1])
 	eventually(t, "two founders take a write", func() bool { return text(first, "SET", "key", "value") == "OK" })
@@ -121,4 +129,21 @@ func awaitReasonToWait(t *testing.T, cfg redoubt.Config, reason string) error {
 	})
 	cancel()
 	return <-ended
+}
+
+// TestFounderIsMissing: Open returns without the last founder, and the first write waits for it.
+func TestFounderIsMissing(t *testing.T) {
+	t.Parallel()
+	configs := configure(t, 3)
+	configs[0].RequestTimeout = time.Second
+	n := open(t, configs[0])
+	open(t, configs[1])
+	eventually(t, "the node names the founder", func() bool {
+		return strings.Contains(n.Status().LeaderWait, configs[0].Cluster[3])
+	})
+	if err := n.Do(background, "SET", "k", "v").Err(); !errors.Is(err, redoubt.ErrNoLeader) {
+		t.Errorf("two of three founders answer a write with %v", err)
+	}
+	open(t, configs[2])
+	eventually(t, "the founders take a write", func() bool { return n.Do(background, "SET", "k", "v").Err() == nil })
 }

@@ -147,7 +147,9 @@ func TestNewCommandsAreNotEnabledAtOnce(t *testing.T) {
 	tier.E2E(t)
 	t.Parallel()
 	var n *redoubt.Node
-	for _, cfg := range configure(t, 3)[:2] { // the third founder never starts
+	configs := configure(t, 3)
+	open(t, configs[2]) // an earlier version of the application
+	for _, cfg := range configs[:2] {
 		cfg.Commands = []redoubt.Command{put("NEW", 2, 1)}
 		cfg.RequestTimeout = time.Second // the call waits half of it for that founder
 		n = open(t, cfg)
@@ -185,18 +187,6 @@ func TestGivenUpBeforeTheFounding(t *testing.T) {
 	if got := text(n, "EXISTS", "k"); got != "0" {
 		t.Errorf("EXISTS is %s", got)
 	}
-}
-
-// TestFounderIsMissing: the first write of a cluster does not wait for good for the last founder.
-func TestFounderIsMissing(t *testing.T) {
-	t.Parallel()
-	configs := configure(t, 3)
-	configs[0].RequestTimeout, configs[1].RequestTimeout = time.Second, time.Second // they wait half of it
-	n := open(t, configs[0])
-	open(t, configs[1])
-	ctx, cancel := context.WithTimeout(background, time.Minute)
-	defer cancel()
-	eventually(t, "two of three founders take a write", func() bool { return n.Do(ctx, "SET", "k", "v").Err() == nil })
 }
 
 // TestAloneWithoutAddresses: nodes that are alone don't compete for a port.
