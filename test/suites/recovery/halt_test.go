@@ -339,7 +339,7 @@ func TestEvidenceComesAfterNewWrites(t *testing.T) {
 		r.fork()
 		r.all[2].Machine().SetArchiveDown(false)
 		r.awaitHalt(r.all...)
-		harness.Token(t, r.all[0], `Keep timeline.*Gives up the writes after`)
+		harness.Token(t, r.all[2], `Keep timeline.*Gives up the writes after`)
 	})
 }
 
@@ -524,11 +524,19 @@ func TestCopiesFromBeforeARestore(t *testing.T) {
 			rewind(t, passMoment(), c.Nodes...)
 			harness.AwaitKeyCount(t, c.Nodes[0], 1, "early")
 		}
-		r := rollBack(t, 3, 3, restore, "--self-heal", "--archive", filepath.Join(t.TempDir(), "archive"))
+		archive := filepath.Join(t.TempDir(), "archive")
+		r := rollBack(t, 3, 3, restore, "--self-heal", "--archive", archive)
 		launch(r.all...)
 		awaitInLog(t, r.all[0], "the token does not give up")
 		harness.Recover("", r.all...)
-		r.awaitKeys(r.all, "early")
+		awaitInLog(t, r.all[0], "the archive shows that another cluster has replaced")
+		duringOutage(t, r.all, []string{archive}, func() {
+			launch(r.all...)
+			r.awaitKeys(r.all, "early")
+			r.write("during the outage")
+		})
+		launch(r.all...)
+		harness.AwaitKeyCount(t, r.all[0], 1, "during the outage")
 		harness.SetArchived(t, r.all[0], "on the old volumes") // the archive now has two heads
 		harness.Token(t, r.all[0], "Keep the serving cluster.*Gives up the writes after")
 		harness.Recover(harness.Token(t, r.all[0], "Keep timeline.*including any made until"), r.all...)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package recovery_test
 
 import (
@@ -45,10 +47,10 @@ func startLone(t *testing.T, id int, flags ...string) *nodetest.Process {
 }
 
 // growFrom returns a cluster with the key "early" that began with one node, whose settings name no peer.
-func growFrom(t *testing.T, first *nodetest.Process, flags ...string) *rollback {
+func growFrom(t *testing.T, first *nodetest.Process) *rollback {
 	r := &rollback{t: t, all: []*nodetest.Process{first}}
 	for id := 2; id <= 3; id++ {
-		r.all = append(r.all, startLone(t, id, append(flags, "--join", first.Addr)...))
+		r.all = append(r.all, startLone(t, id, "--join", first.Addr))
 	}
 	for _, p := range r.all {
 		(&harness.Node{Process: p}).AwaitVoters(1, 2, 3)
@@ -65,7 +67,7 @@ func TestFirstNodeThatStartedOverHalts(t *testing.T) {
 			p.Kill()
 		}
 		launchEmpty(first)
-		r.awaitKeys(r.all[:1])
+		harness.AwaitKeyCount(t, first, 0, "early")
 		r.write("new")
 		launch(r.all[1:]...)
 		r.awaitHalt(first)
@@ -79,19 +81,18 @@ func TestFirstNodeThatStartedOverHalts(t *testing.T) {
 func TestCallerSparesUnrelatedSoleVoter(t *testing.T) {
 	for name, c := range map[string]struct {
 		isOlder bool
-		flags   []string
+		env     []string
 	}{
 		"older":              {isOlder: true},
-		"other installation": {flags: []string{"--installation=production"}},
+		"other installation": {env: []string{"REDOUBT_INSTALLATION=production"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			scenario.Simulate(t, func(t *testing.T) {
-				first := startLone(t, 1, c.flags...)
+				first := startLone(t, 1)
 				first.MustDo("SET", "production", "1")
 				first.Kill()
 				production := first.SnapshotVolume()
 				first.DropVolume()
-				first.Args = first.Args[len(c.flags):]
 				first.Start()
 				callers := growFrom(t, first).all[1:]
 				for _, p := range append(callers, first) {
@@ -101,7 +102,7 @@ func TestCallerSparesUnrelatedSoleVoter(t *testing.T) {
 				if c.isOlder {
 					first.RestoreVolume(production)
 				}
-				first.Args = append(first.Args, c.flags...)
+				first.Env = append(first.Env, c.env...)
 				first.Start()
 				harness.AwaitKeyCount(t, first, 0, "early")
 				launch(callers...)
