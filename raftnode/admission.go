@@ -115,8 +115,8 @@ func (a *admission) admitID(h transport.Hello) error {
 	return nil
 }
 
-// TakeForeignCaller returns the address of a member of another cluster that has looked for one of its peers at this sole
-// voter since the last call, or nil. It does not block.
+// TakeForeignCaller returns the address of a member of another cluster that has looked for one of its peers at this
+// sole voter since the last call, or nil. It does not block.
 func (g *Group) TakeForeignCaller() *string { return g.foreignCaller.Swap(nil) }
 
 // admitVersion rejects a peer whose build is too old or too new for this one, or does not support the current cluster

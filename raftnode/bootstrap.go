@@ -13,10 +13,10 @@ import (
 )
 
 // A node may create its directory while some addresses are unreachable (docs/internals/design/healing.md#startup), or
-// without knowing any, and so risks starting a second cluster beside an existing one. Any absent initial member may hold
-// that cluster's data. An initial member with an empty log therefore neither campaigns nor votes until each of the others
-// has accepted it in a handshake, or until one of them shows that the first election is over. A sole initial member has
-// nobody to ask, so it gives an existing cluster time to contact it.
+// without knowing any, and so risks starting a second cluster beside an existing one. Any absent initial member may
+// hold that cluster's data. An initial member with an empty log therefore neither campaigns nor votes until each of the
+// others has accepted it in a handshake, or until one of them shows that the first election is over. A sole initial
+// member has nobody to ask, so it gives an existing cluster time to contact it.
 
 const (
 	// bootstrapWait is how long a sole initial member waits for contact from an existing cluster. Nodes redial every
@@ -86,8 +86,8 @@ func (f *bootstrapGuard) explain() string {
 	for _, id := range slices.Sorted(maps.Keys(f.awaited)) {
 		names = append(names, fmt.Sprintf("node %d at %s", id, f.awaited[id]))
 	}
-	return "a new cluster needs all of its initial members at the same time, because any of them may hold the data of " +
-		"an earlier one. It waits for " + strings.Join(names, " and ")
+	return "a new cluster needs all of its initial members at the same time, because any of them may hold the data " +
+		"of an earlier one. It waits for " + strings.Join(names, " and ")
 }
 
 // end ends the wait because the others have bootstrapped the cluster, and may need this node's vote.

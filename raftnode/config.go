@@ -41,8 +41,8 @@ type StateMachine interface {
 	Apply(entries []Entry) error
 	// Executing returns the index of the entry that is being applied, or 0. It does not block.
 	Executing() uint64
-	// LocalReadTime returns the total time that Apply has spent on reads. Only the node that proposed a request executes
-	// its reads, so they must not count when appliers are compared. It does not block.
+	// LocalReadTime returns the total time that Apply has spent on reads. Only the node that proposed a request
+	// executes its reads, so they must not count when appliers are compared. It does not block.
 	LocalReadTime() time.Duration
 	// LastDiskWait returns how much of the last Apply was spent on disk reads. That time says nothing about a node's
 	// health: the proposer of a write reads its rows beforehand, and its peers cannot.

@@ -122,7 +122,8 @@ func (e *elections) isAdmitted() bool {
 func (e *elections) accepts(m *pb.Message, now time.Duration) bool {
 	switch m.GetType() {
 	case pb.MsgVote, pb.MsgPreVote:
-		if m.GetIndex() > raftlog.InitialPosition.Index { // the first leader may have failed before it reached this node
+		// The first leader may have failed before it reached this node.
+		if m.GetIndex() > raftlog.InitialPosition.Index {
 			e.bootstrapGuard.end()
 		}
 		return !e.breaksPromise(m, now) && !e.abstains() &&

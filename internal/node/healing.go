@@ -53,8 +53,8 @@ var errCorruptState = damage.Errorf("the state of this node is corrupt")
 //     two nodes cannot stop together, each relying on the other.
 //  3. Stop. The node fails its Raft group and the damageMarker writes a datadir.Mark. The error is wrapped in
 //     damage.Marked, which tells the daemon to restart.
-//  4. Claim. At startup (see package start) the node persists a new incarnation and sends a healing.Claim. The leader repeats
-//     its checks, waits for the old incarnation to fall silent, and commits the replacement.
+//  4. Claim. At startup (see package start) the node persists a new incarnation and sends a healing.Claim. The leader
+//     repeats its checks, waits for the old incarnation to fall silent, and commits the replacement.
 //  5. Switch. datadir.Dir.TakePlace sets the old contents aside and installs the new identity. If a crash interrupts
 //     it, the next process to lock the directory completes the switch.
 //  6. Catch up. The node receives a snapshot as a learner. A former voter is then promoted, which lets the next voter

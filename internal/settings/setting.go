@@ -22,7 +22,7 @@ type Setting struct {
 	// PerNode is set if docker-compose.yml must not pass the variable on to all nodes, because the value differs
 	// between them or follows from the layout of that file.
 	PerNode bool
-	// Unlisted hides the setting from the help and the reference, because it was removed or a similar one represents it.
+	// Unlisted hides the setting from the help and the reference, because it was removed or a similar one covers it.
 	Unlisted bool
 
 	Help string // plain sentences, for the help and the manual

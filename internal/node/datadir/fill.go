@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/storage/atomicfile"
 )
 
-// Restoration is what a rewound cluster records in its archive timeline. Only releases up to 0.11.0 set the fields after
-// RestoredTo.
+// Restoration is what a rewound cluster records in its archive timeline. Only releases up to 0.11.0 set the fields
+// after RestoredTo.
 type Restoration struct {
 	RestoredTo int64 `json:"restored_to,omitempty"` // the last millisecond that was kept, in Unix time
 	// The cluster that was in service last, which need not be the parent.

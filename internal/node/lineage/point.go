@@ -105,7 +105,9 @@ func (a Archive) findEntry(
 }
 
 // History lists as much of a timeline as the states from an index on need.
-func (a Archive) History(ctx context.Context, keys Keys, line archive.ClusterID, from uint64) (*archive.History, error) {
+func (a Archive) History(
+	ctx context.Context, keys Keys, line archive.ClusterID, from uint64,
+) (*archive.History, error) {
 	reader, err := archive.OpenReader(ctx, a.Store, keys.Identities)
 	if err != nil {
 		return nil, err

@@ -18,8 +18,8 @@ import (
 // lookInterval is the minimum time between reads of a non-empty archive. Object stores charge per request.
 const lookInterval = 2 * time.Second
 
-// Watch tells an empty initial member whether its archive or its home shard shows an earlier cluster. It is not safe for
-// concurrent use.
+// Watch tells an empty initial member whether its archive or its home shard shows an earlier cluster. It is not safe
+// for concurrent use.
 type Watch struct {
 	Location     objectstore.Store // nil: the node has no archive
 	Installation string
@@ -36,8 +36,8 @@ type Watch struct {
 	nextLook time.Duration
 }
 
-// Look returns the state of the archive, and an explanation unless that is decide.ArchiveClean. It may be called as often
-// as the caller likes.
+// Look returns the state of the archive, and an explanation unless that is decide.ArchiveClean. It may be called as
+// often as the caller likes.
 func (w *Watch) Look(ctx context.Context) (state decide.Archive, why error) {
 	if w.state == decide.ArchiveUsed && w.Clock() < w.nextLook {
 		return w.state, w.why
@@ -54,8 +54,8 @@ func (w *Watch) Look(ctx context.Context) (state decide.Archive, why error) {
 	return w.state, w.why
 }
 
-// ArchivedUntil returns when the archive of the node's shard was last written according to Look, in Unix milliseconds, or
-// 0.
+// ArchivedUntil returns when the archive of the node's shard was last written according to Look, in Unix milliseconds,
+// or 0.
 func (w *Watch) ArchivedUntil() int64 { return max(w.newest.UnixMilli(), 0) }
 
 // identify finds out whether there was an earlier cluster, and which shard it was.

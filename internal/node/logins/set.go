@@ -67,8 +67,8 @@ func Continues(other, keep history.Copy) bool {
 	return lacking.IsEmpty() || hasBranchedOff
 }
 
-// AsOf returns the time up to which a copy knows the logins, in Unix milliseconds. After a rewind, that is later than its
-// last write.
+// AsOf returns the time up to which a copy knows the logins, in Unix milliseconds. After a rewind, that is later than
+// its last write.
 func AsOf(c history.Copy) int64 { return max(c.Newest().Time, c.Descent.LoginsAsOf) }
 
 // Differences returns the printable names of the users that two sets do not have in common, in order.

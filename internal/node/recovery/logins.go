@@ -37,8 +37,8 @@ func (l *laterLogins) add(set *logins.Set, of history.Copy) {
 	}
 }
 
-// covers reports whether the newest set so far is at least as new as that of a copy. Within a cluster, the time would not
-// do: a copy that was reverted has later writes and earlier users.
+// covers reports whether the newest set so far is at least as new as that of a copy. Within a cluster, the time would
+// not do: a copy that was reverted has later writes and earlier users.
 func (l *laterLogins) covers(set *logins.Set, of history.Copy) bool {
 	switch {
 	case l.newest == nil:

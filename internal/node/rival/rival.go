@@ -3,7 +3,8 @@
 // A rival is another cluster that has taken over this cluster's members. The handshake keeps the two from mixing, but
 // they could still serve side by side or in turns, each hiding the other's writes. A rival can appear at any time, so
 // this is no part of decide.Decide: the node looks before it opens its data, and then for as long as it runs. Only the
-// members' own addresses are asked, and by a sole voter those that call it, so a copy that runs elsewhere has no effect.
+// members' own addresses are asked, and by a sole voter those that call it, so a copy that runs elsewhere has no
+// effect.
 package rival
 
 import (
@@ -92,7 +93,8 @@ func (w Watch) askPeers(ctx context.Context, peers map[uint64]string, limit time
 // yieldTo returns an error if the answer comes from a rival to which this node must give way.
 func (w Watch) yieldTo(a inquiry.Answer, own history.Copy) error {
 	if a.Supersedes(own) {
-		err := fmt.Errorf("%w: %s belongs to its successor %s", damage.ErrSuperseded, a.Addr, archive.ClusterID(a.ClusterID))
+		successor := archive.ClusterID(a.ClusterID)
+		err := fmt.Errorf("%w: %s belongs to its successor %s", damage.ErrSuperseded, a.Addr, successor)
 		return cmp.Or(w.Dir.RecordSuperseded(), err)
 	}
 	// A restored cluster that has yet to serve gives way to any cluster that already serves in its place.
@@ -127,9 +129,9 @@ func (w Watch) isFormerPeer(a inquiry.Answer, own history.Copy) bool {
 	return hadAddress && hasBootstrapped && isOlder
 }
 
-// checkBootstrap halts the cluster if a node that it has never admitted holds unrelated writes. The initial members then
-// started over while that survivor was down: on empty directories, or from the backup that all of them had been restored
-// from.
+// checkBootstrap halts the cluster if a node that it has never admitted holds unrelated writes. The initial members
+// then started over while that survivor was down: on empty directories, or from the backup that all of them had been
+// restored from.
 func (w Watch) checkBootstrap(a inquiry.Answer, own history.Copy) {
 	other := a.Data()
 	// A restore is meant to give up the writes of the parent cluster, but not those of an earlier, identical restore.

@@ -38,7 +38,7 @@ type Config struct {
 	OnlyJoins bool              // the node has seeds, and is no initial member
 	// IsBounded limits the wait of an initial member without SelfHeal to RequestTimeout.
 	IsBounded bool
-	// HoldsPorts is set if the application listens itself, so that it may hold the ports of nodes that are not yet open.
+	// HoldsPorts is set if the application listens itself, so that it may hold the ports of unopened nodes.
 	HoldsPorts bool
 	Choice     *history.Choice // the recovery token, or nil
 

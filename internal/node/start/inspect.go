@@ -17,8 +17,8 @@ import (
 
 // Inspection is what a node learns before it listens for peers.
 type Inspection struct {
-	// MustRun is set if Run has to precede opening the directory. It is not set if the directory cannot be inspected, so
-	// that opening it reports the error.
+	// MustRun is set if Run has to precede opening the directory. It is not set if the directory cannot be inspected,
+	// so that opening it reports the error.
 	MustRun bool
 	// RenamedFrom is set if the token confirms a new name of the installation: see datadir.Options.
 	RenamedFrom *string
@@ -63,8 +63,8 @@ func Inspect(ctx context.Context, cfg Config) (Inspection, error) {
 	return s.Inspection, s.checkSeeds(ctx)
 }
 
-// findSuccessor returns the value of decide.Facts.SuccessorBegan. An outage of the archive must not stop a restart, so it
-// only leaves a warning. The archiver then raises an alarm if it finds a successor.
+// findSuccessor returns the value of decide.Facts.SuccessorBegan. An outage of the archive must not stop a restart, so
+// it only leaves a warning. The archiver then raises an alarm if it finds a successor.
 func (s *starter) findSuccessor(ctx context.Context) int64 {
 	cluster := archive.ClusterID(s.found.Identity.ClusterID)
 	if s.cfg.Sources.Archive == nil || cluster == 0 || s.directory().Foreign {

@@ -26,10 +26,10 @@
 //  4. Act (act.go). The node resumes, bootstraps, joins, replaces a member or builds a new cluster, all of which
 //     end the loop. If it has to wait, act returns notYet and the loop repeats after a backoff. A refusal is final.
 //
-// Self-healing initial members must agree on a cluster ID before Raft is available to them. The one with the lowest node
-// ID first listens for callersWait, in case members of an earlier cluster are dialling its address, and then proposes
-// an ID. Each initial member publishes the ID in step 3 and stores it only after the next survey has found no other.
-// Since publishing precedes surveying, at least one of two nodes with different IDs sees the other and waits.
+// Self-healing initial members must agree on a cluster ID before Raft is available to them. The one with the lowest
+// node ID first listens for callersWait, in case members of an earlier cluster are dialling its address, and then
+// proposes an ID. Each initial member publishes the ID in step 3 and stores it only after the next survey has found no
+// other. Since publishing precedes surveying, at least one of two nodes with different IDs sees the other and waits.
 //
 // A crash at any point restarts the protocol from step 1. To join or replace a member, the node persists its new
 // incarnation before requesting admission. If it crashes or the reply is lost, it finds that incarnation in the
@@ -41,8 +41,8 @@
 // so that tools such as `redoubt restore` can work on it. For that reason enter inspects it again after taking the
 // lock, and starts over if it has changed.
 //
-// See package recovery for tokens, node/healing.go for how a running node returns here, and package rival for the checks
-// that continue after startup.
+// See package recovery for tokens, node/healing.go for how a running node returns here, and package rival for the
+// checks that continue after startup.
 package start
 
 import (

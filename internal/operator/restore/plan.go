@@ -424,11 +424,14 @@ func (p *planner) timelines(ctx context.Context, sh *shardScene) (options []opti
 	}
 	builder := sh.members[max(i, 0)]
 	end := sh.archive.Lines.Newest()
-	longest := slices.MaxFunc(sh.members, func(a, b member) int { return cmp.Compare(a.ArchivedUntil, b.ArchivedUntil) })
+	longest := slices.MaxFunc(sh.members, func(a, b member) int {
+		return cmp.Compare(a.ArchivedUntil, b.ArchivedUntil)
+	})
 	needsEnd := p.at.IsZero() || p.at.After(end)
 	if needsEnd && longest.ArchivedUntil > max(end.UnixMilli(), 0) {
+		until := history.FormatTime(longest.ArchivedUntil)
 		p.notes = append(p.notes, fmt.Sprintf("The archive of %s has writes until %s, which the one read here lacks. "+
-			"Run the plan with the settings of that node.", longest.RaftAddr, history.FormatTime(longest.ArchivedUntil)))
+			"Run the plan with the settings of that node.", longest.RaftAddr, until))
 		return nil
 	}
 	for _, head := range sh.archive.Lines.Heads() {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// model runs self-healing founders in small steps. A node asks one peer in a step, and acts on its decision in a later one,
-// so that every fact may be outdated. Raft is reduced to handshakes, and to a majority that commits a membership.
+// model runs self-healing founders in small steps. A node asks one peer in a step, and acts on its decision in a later
+// one, so that every fact may be outdated. Raft is reduced to handshakes, and to a majority that commits a membership.
 type model struct {
 	*rand.Rand
 	nodes  []*modelNode

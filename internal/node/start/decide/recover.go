@@ -14,8 +14,8 @@ const (
 		"kept or given up. Run `redoubt recover --plan` for a token with which this node joins it"
 	WasReplaced Reason = "another cluster has replaced that of this data directory, but does not answer now. " +
 		"Start it, or restart this node if it is gone for good"
-	ReplacedInArchive Reason = "the archive shows that another cluster has replaced that of this data directory, which " +
-		"would serve outdated data. Use that cluster, or run `redoubt recover --plan` to choose between the two"
+	ReplacedInArchive Reason = "the archive shows that another cluster has replaced that of this data directory, " +
+		"which would serve outdated data. Use that cluster, or run `redoubt recover --plan` to choose between the two"
 )
 
 // recover decides for a node that takes part in a Step, or that has seen its cluster replaced.
@@ -37,8 +37,8 @@ func (f Facts) recover() Decision {
 	return Decide(f)
 }
 
-// isReplacedInArchive reports whether a successor began after the last write of the directory's cluster. If that cluster
-// has written since, or still serves, the successor may be a drill, which must not stop it.
+// isReplacedInArchive reports whether a successor began after the last write of the directory's cluster. If that
+// cluster has written since, or still serves, the successor may be a drill, which must not stop it.
 func (f Facts) isReplacedInArchive() bool {
 	hasLaterWrite := func(c history.Copy) bool { return c.Newest().Time > f.SuccessorBegan }
 	isInUse := func(p *Peer) bool {
