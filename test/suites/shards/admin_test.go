@@ -167,13 +167,11 @@ func TestUsersAndSettingsOfAllShards(t *testing.T) { scenario.Run(t, testUsersAn
 func testUsersAndSettingsOfAllShards(t *testing.T) {
 	c := shardtest.NewShards(t, "")
 	c.Password = "first"
-	home := operator{t, c, c.Found(1, "--sharding", "--requirepass=first")}
-	home.await("CONFIG GET sharding", "yes")
+	home := operator{t, c, c.Found(1, "--requirepass=first")}
 	home.want("ACL SETUSER early on >pw +@all ~*", "OK")
 	home.want("CONFIG SET hash-max-listpack-entries 7", "OK")
 
-	// A shard that cannot reach its home has no users, and must not let the open default user do anything.
-	home.s.Kill()
+	// A shard that its home has not admitted has no users, and must not let the open default user do anything.
 	passwordFile := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(passwordFile, []byte(c.Password), 0o600); err != nil {
 		t.Fatal(err)
@@ -192,7 +190,7 @@ func testUsersAndSettingsOfAllShards(t *testing.T) {
 			t.Fatalf("%s at a joining shard: %v", command, err)
 		}
 	}
-	home.s.Start()
+	home.want("CONFIG SET sharding yes", "OK")
 	second.await("ACL USERS", "[default early]")
 	if _, err := stranger.Do("GET", "k"); err == nil || !strings.HasPrefix(err.Error(), "NOAUTH") {
 		t.Fatalf("a client that has connected while the shard joined: %v", err)
