@@ -401,9 +401,7 @@ func (d leaderDeliveries) Attend() (stillReceiving func() bool, err error) {
 	if _, err := d.Begin(); err != nil {
 		return nil, err
 	}
-	d.engine.mu.RLock()
-	defer d.engine.mu.RUnlock()
-	return func() bool { return true }, d.engine.err
+	return func() bool { return true }, d.engine.Do(&fsm.Request{}) // stands for the wait for the log
 }
 
 // testServer is a server on a loopback port.
