@@ -198,11 +198,16 @@ func (p *planner) resolve(ctx context.Context) ([]row, error) {
 			p.notes = append(p.notes, fmt.Sprintf("No usable copy%s was found. Start any members that were not seen, "+
 				"or name a backup with --from.", p.ofShard(sh)))
 		}
+		if !needsChoice && !sh.showsMajority() {
+			p.notes = append(p.notes, fmt.Sprintf("Only a minority of the voters%s was seen serving. If the others "+
+				"have just failed, it has yet to notice: run the plan again.", p.ofShard(sh)))
+		}
 		if len(options) > 0 {
 			all = append(all, options)
 		}
 	}
-	if len(all) == 0 && len(p.notes) > 0 && slices.ContainsFunc(p.shards, (*shardScene).isDown) {
+	mayBeDown := func(sh *shardScene) bool { return !sh.showsMajority() }
+	if len(all) == 0 && len(p.notes) > 0 && slices.ContainsFunc(p.shards, mayBeDown) {
 		return nil, errors.New("there is nothing to choose from")
 	}
 	return p.combine(all), nil
@@ -219,7 +224,19 @@ func (sh *shardScene) describeSilence() string {
 
 func (sh *shardScene) serves() bool { return slices.ContainsFunc(sh.members, member.serves) }
 
-func (sh *shardScene) isDown() bool { return !sh.serves() }
+// showsMajority reports whether a majority of the voters says that it serves. Fewer prove nothing, because a node
+// believes in its leader for an election timeout after a failure.
+func (sh *shardScene) showsMajority() bool {
+	isServing := func(voter raftnode.Member) bool {
+		i := slices.IndexFunc(sh.members, func(m member) bool { return m.data.Holder.Node == voter.ID })
+		return i >= 0 && sh.members[i].serves()
+	}
+	return slices.ContainsFunc(sh.servingClusters(), func(newest member) bool {
+		voters := slices.DeleteFunc(newest.Roster().Members, func(m raftnode.Member) bool { return m.Learner })
+		others := slices.DeleteFunc(slices.Clone(voters), isServing)
+		return 2*len(others) < len(voters)
+	})
+}
 
 // hasForeignArchive reports whether the configured archive belongs to another installation, which must keep it.
 func (sh *shardScene) hasForeignArchive() bool { return sh.foreign.Store != nil }

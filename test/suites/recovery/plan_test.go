@@ -68,6 +68,17 @@ func TestPlanOfHealthyCluster(t *testing.T) {
 	})
 }
 
+func TestPlanRightAfterLossOfMajority(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3)
+		r.all[1].Kill()
+		r.all[2].Kill()
+		if out := harness.Plan(r.all[0]); strings.Contains(out, "Nothing needs") {
+			t.Error(out)
+		}
+	})
+}
+
 func TestPlanAsksForClientPassword(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		p := startWith(t, 1).all[0]
