@@ -47,11 +47,10 @@ type disaster struct {
 	struck      time.Time
 	away        []*node // down or cut off
 	archiveDown bool
-	// mayRebootstrap is set if empty initial members may found another cluster.
-	mayRebootstrap bool
-	backupFile     string
-	chosen         time.Time // when the operator last made a choice
-	acted          time.Time // when the operator or a fault last changed something
+	emptied     []*node // the voters that have lost their volumes
+	backupFile  string
+	chosen      time.Time // when the operator last made a choice
+	acted       time.Time // when the operator or a fault last changed something
 }
 
 // backup has a copy of each volume of a group.
@@ -88,7 +87,7 @@ func (d *disaster) run() {
 		}
 		outvoted := d.strike(backups)
 		d.checkNoHalt()
-		d.mayHalt = outvoted && (!idle || d.mayRebootstrap)
+		d.mayHalt = outvoted && !idle
 	}
 	if idle {
 		d.ledger.excused = nil
@@ -183,16 +182,12 @@ func (d *disaster) strike(backups []backup) (outvoted bool) {
 	if d.oneIn(3) {
 		count = 1 + d.IntN(len(g.nodes))
 	}
-	// Empty founders that find no trace of their cluster found another, which only a survivor can expose.
-	emptyMax := len(g.voters()) - quorum
-	if d.plan.selfHeal || !d.plan.sharded {
-		emptyMax = len(g.voters()) - 1
-	}
-	if d.plan.selfHeal && d.plan.archive {
+	// If all founders are empty, only the archive shows that there was a cluster.
+	emptyMax := len(g.voters()) - 1
+	if d.plan.archive {
 		emptyMax = count
 	}
 	empty := min(pick(d.dice, 0, 0, 0, 0, 0, 1, count, count), emptyMax)
-	d.mayRebootstrap = !d.plan.selfHeal && empty >= quorum
 	backups = pick(d.dice, backups, backups[:1], backups[1:])
 	begun := time.Now()
 	var hit []*node
@@ -210,6 +205,9 @@ func (d *disaster) strike(backups []backup) (outvoted bool) {
 	}
 	for _, n := range hit[:empty] {
 		d.empty(n)
+		if !n.learner {
+			d.emptied = append(d.emptied, n)
+		}
 	}
 	for _, n := range hit[empty:] {
 		b := pick(d.dice, backups...)
@@ -231,7 +229,7 @@ func (d *disaster) strike(backups []backup) (outvoted bool) {
 		n.incarnation = ""
 		n.dataLost = true
 	}
-	return count >= quorum && empty < count || d.mayRebootstrap
+	return count >= quorum && empty < count
 }
 
 func (d *disaster) excuse(from, to time.Time) {
@@ -258,6 +256,7 @@ func (d *disaster) setArchiveDown(down bool) {
 func (d *disaster) resolve() {
 	d.restartExited()
 	time.Sleep(pick(d.dice, 0, 4*time.Second, 4*time.Second)) // enough for old copies to elect a leader
+	d.checkNoEmptyCluster()
 	kills := d.IntN(4)
 	for {
 		time.Sleep(beat)
@@ -288,6 +287,18 @@ func (d *disaster) resolve() {
 		} else if time.Since(d.struck) > 3*time.Minute {
 			d.must(fmt.Errorf("the operator is stuck: %.400v\n%s", err, d.status(d.group.leader())))
 		}
+	}
+}
+
+// checkNoEmptyCluster checks that a majority of empty voters does not start over, even while it can reach neither the
+// other members nor the archive.
+func (d *disaster) checkNoEmptyCluster() {
+	if len(d.emptied) <= len(d.group.voters())/2 {
+		return
+	}
+	n := pick(d.dice, d.emptied...)
+	if reply, err := n.call("SCARD", d.ledger.key); err == nil {
+		d.must(fmt.Errorf("%v serves an empty cluster: SCARD returned %s", n, reply))
 	}
 }
 

@@ -96,6 +96,12 @@ var plantedBugs = []struct {
 		symptom: `has started afresh|has left cluster`,
 	},
 	{
+		mutant: mutant.New("early-election", "the first election waits for all founders",
+			mutant.Replace("raftnode/bootstrap.go", "(len(f.awaited) > 0 ||", "(len(f.awaited) > 0 && !MUTANT ||")),
+		symptom: `serves an empty cluster`,
+		test:    "TestLosses",
+	},
+	{
 		mutant: mutant.New("sick-leader", "a leader that holds its shard back steps down",
 			mutant.Replace("raftnode/stepdown.go", "if !s.state.isLeader()", "OLD || MUTANT")),
 		symptom: `does not serve after`,

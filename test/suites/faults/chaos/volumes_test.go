@@ -76,7 +76,7 @@ func unmountVolumes(c *cluster, v victim) {
 		empty = without(empty, v.node)
 	}
 	killGroup(c, v)
-	if c.plan.selfHeal && c.oneIn(2) { // evidence that cannot be reached may exist all the same
+	if c.oneIn(2) { // evidence that cannot be reached may exist all the same
 		pick(c.dice, isolate, cutOffShard, cutArchive)(c, v)
 	}
 	c.logf("  %v start on empty directories", empty)
