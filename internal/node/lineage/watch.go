@@ -145,11 +145,13 @@ func (w *Watch) describeHistory(ctx context.Context, id shard.ID) error {
 			"restore a backup, or give up its keys with SHARD REPAIR LOST %[1]d", id)
 	}
 	own := archives[i]
-	w.newest = own.Lines.Newest()
+	newest := own.Lines.Newest()
 	advice := "Bring back the data directories, or run `redoubt recover --plan`"
 	if foreign := own.CheckOwner(w.Installation, w.Installation); foreign != nil {
 		advice = "Its " + foreign.Error()
+	} else {
+		w.newest = newest
 	}
 	return fmt.Errorf("the archive %s has an earlier cluster, and was last written at %s. %s", own.Store,
-		history.FormatTime(w.ArchivedUntil()), advice)
+		history.FormatTime(max(newest.UnixMilli(), 0)), advice)
 }

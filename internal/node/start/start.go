@@ -348,8 +348,9 @@ func (s *starter) gather(ctx context.Context) (f decide.Facts, err error) {
 		return f, nil
 	}
 	f.Incumbent = s.findIncumbent(ctx, f)
-	hasCluster := slices.ContainsFunc(f.Peers, func(p decide.Peer) bool { return p.State == decide.Running })
-	if !hasCluster && f.Dir.Condition == decide.Empty && s.settings.FounderID != 0 {
+	// Beside a survivor, the archive decides nothing here. But a plan must learn whether it has later writes.
+	hasLeader := slices.ContainsFunc(f.Peers, func(p decide.Peer) bool { return p.View.HasLeader })
+	if !hasLeader && f.Dir.Condition == decide.Empty && s.settings.FounderID != 0 {
 		s.inspectArchive(ctx)
 	}
 	f.Archive = s.archive

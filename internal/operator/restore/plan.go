@@ -434,23 +434,16 @@ func (p *planner) directories(sh *shardScene) (options []option) {
 
 // timelines returns an option for each branch of the archive, at p.at or at its end.
 func (p *planner) timelines(ctx context.Context, sh *shardScene) (options []option) {
+	if err := sh.checkLongestArchive(); err != nil {
+		p.notes = append(p.notes, fmt.Sprintf("No timeline%s is offered, because %v.", p.ofShard(sh), err))
+		return nil
+	}
 	// Each node may have an archive of its own, and this command has read that of its contact.
 	i := slices.IndexFunc(sh.members, func(m member) bool { return m.RaftAddr == p.contact && m.ArchiveAt != "" })
 	if i < 0 {
 		i = slices.IndexFunc(sh.members, func(m member) bool { return m.ArchiveAt != "" })
 	}
 	builder := sh.members[max(i, 0)]
-	end := sh.archive.Lines.Newest()
-	longest := slices.MaxFunc(sh.members, func(a, b member) int {
-		return cmp.Compare(a.ArchivedUntil, b.ArchivedUntil)
-	})
-	needsEnd := p.at.IsZero() || p.at.After(end)
-	if needsEnd && longest.ArchivedUntil > max(end.UnixMilli(), 0) {
-		until := history.FormatTime(longest.ArchivedUntil)
-		p.notes = append(p.notes, fmt.Sprintf("The archive of %s has writes until %s, which the one read here lacks. "+
-			"Run the plan with the settings of that node.", longest.RaftAddr, until))
-		return nil
-	}
 	for _, head := range sh.archive.Lines.Heads() {
 		point, err := sh.archive.Point(ctx, p.keys, head, p.at)
 		var keep history.Copy
@@ -477,6 +470,23 @@ func (p *planner) timelines(ctx context.Context, sh *shardScene) (options []opti
 		options = append(options, o)
 	}
 	return options
+}
+
+// checkLongestArchive returns an error if a node's own archive has writes that no copy in the scene has. They may
+// include the revocation of a login, so it matters even for a restore to an earlier time.
+func (sh *shardScene) checkLongestArchive() error {
+	seenUntil := max(sh.archive.Lines.Newest().UnixMilli(), 0)
+	for _, m := range sh.members {
+		seenUntil = max(seenUntil, m.data.Newest().Time)
+	}
+	longest := slices.MaxFunc(sh.members, func(a, b member) int {
+		return cmp.Compare(a.ArchivedUntil, b.ArchivedUntil)
+	})
+	if longest.ArchivedUntil <= seenUntil {
+		return nil
+	}
+	return fmt.Errorf("the archive of %s has writes until %s, which no copy here has: run the plan with the "+
+		"settings of that node", longest.RaftAddr, history.FormatTime(longest.ArchivedUntil))
 }
 
 // rewind returns the choices that take all shards back to p.at.
@@ -571,6 +581,9 @@ func (p *planner) fromBackup(ctx context.Context, name string, s3 objectstore.S3
 	origin = cmp.Or(origin, p.shardOfCluster(keep.Cluster))
 	if origin != 0 && sh.id != 0 && origin != sh.id && p.isSharded() {
 		return nil, fmt.Errorf("%s is a backup of shard %d: ask a node of that shard", name, origin)
+	}
+	if err := sh.checkLongestArchive(); err != nil {
+		return nil, err
 	}
 	o := p.newOption(sh, "the backup "+name, keep, history.Source{
 		Kind:     history.FromBackup,

@@ -174,7 +174,9 @@ func (p *planner) printRow(out io.Writer, letter rune, r row) {
 func (p *planner) describeOption(o option) []string {
 	lines := []string{fmt.Sprintf("Keep %s%s%s. Last write: %s.", o.name, p.ofShard(o.shard), o.remark,
 		lastWrite(o.keep))}
-	switch {
+	switch err := o.shard.checkLongestArchive(); {
+	case err != nil:
+		lines = append(lines, fmt.Sprintf("WARNING: %v.", err))
 	case len(o.losses) > 0:
 	case o.step.Consent.Separate: // only the operator can tell a copy from a renamed cluster
 		lines = append(lines, "Gives up nothing. It leaves the original cluster and its archive alone.")

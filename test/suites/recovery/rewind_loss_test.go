@@ -157,12 +157,22 @@ func TestRewindNamesTruncatedWrites(t *testing.T) {
 func TestTokenRestoresLongerArchive(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		nodes, _ := startArchiving(t, false)
+		moment := passMoment()
+		harness.SetArchived(t, nodes[0], "after the moment")
 		nodes[0].Stop()
 		harness.SetArchived(t, nodes[1], "second")
 		awaitNoLag(t, nodes[1:]...)
+
+		launchEmpty(nodes[1:]...)
+		nodes[0].Launch()
+		harness.Token(t, nodes[0], keeps(nodes[0])+".*WARNING: the archive of .* has writes until")
+
 		launchWaiting(t, nodes...)
-		if out := harness.Plan(nodes[0]); strings.Contains(out, "--recovery") || !strings.Contains(out, "has writes until") {
-			t.Errorf("the plan for the shorter archive is:\n%s", out)
+		for _, args := range [][]string{nil, {"--at", moment}} {
+			out := harness.Plan(nodes[0], args...)
+			if strings.Contains(out, "--recovery") || !strings.Contains(out, "has writes until") {
+				t.Errorf("the plan %v for the shorter archive is:\n%s", args, out)
+			}
 		}
 		harness.Recover(harness.Token(t, nodes[1], "Keep timeline.*Recommended"), nodes...)
 		for _, p := range nodes {
