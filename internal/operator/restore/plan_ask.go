@@ -62,6 +62,9 @@ func (p *planner) describeLogins(ctx context.Context, o *option) {
 	}
 	changes := logins.Changes{}
 	gaps := p.addArchivedChanges(ctx, o, changes)
+	if len(sh.archive.Heads) > 1 {
+		gaps = append(gaps, "the archive has forked, and the logins are those of the branch that was written last")
+	}
 	for _, m := range members {
 		response, err := p.askForChanges(ctx, m, lastKnown(m.data, append(sh.heads(), o.keep)))
 		for _, c := range response.Changes {

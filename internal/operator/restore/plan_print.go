@@ -11,6 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"redoubt/internal/archive"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/inquiry"
@@ -191,6 +192,11 @@ func (p *planner) describeOption(o option) []string {
 	}
 	if o.step.Consent.Separate && o.shard.foreign.Store != nil {
 		lines = append(lines, "Also change --archive to an empty one, or nothing is archived.")
+	}
+	isUnnamed := func(line archive.Outline) bool { return line.Owner() == "" }
+	if p.installation != "" && slices.ContainsFunc(o.shard.archive.Lines.Heads(), isUnnamed) {
+		lines = append(lines, fmt.Sprintf("The archive names no installation, and passes to %q. For a copy, use "+
+			"`redoubt restore` instead.", p.installation))
 	}
 	lines = append(lines, o.notes...)
 	for _, m := range o.shard.members {

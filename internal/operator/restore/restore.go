@@ -197,6 +197,7 @@ func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target re
 func (o *Options) printResult(cfg redoubt.Config, index, oldCluster, newCluster uint64) {
 	fmt.Fprintf(o.Env.Stdout(), "%s holds log index %d of cluster %016x, as cluster %016x: start the node\n",
 		cfg.DataDir, index, oldCluster, newCluster)
+	fmt.Fprintln(o.Env.Stdout(), "It has the logins of that state, including any that were revoked later.")
 }
 
 // warnOfArchive names the writes in the configured archive that the restored directory lacks.
