@@ -77,8 +77,8 @@ type Identity struct {
 	Incarnation uint64 `json:"incarnation"`
 	Cluster     string `json:"cluster"` // Config.Cluster of the first start
 	Initialized bool   `json:"initialized"`
-	// Created is when the directory got its identity, in Unix milliseconds. It is 0 after a restore, and in the
-	// directories of releases up to 0.11.0.
+	// Created is when the directory got its identity, in Unix milliseconds. It is 0 in the directories of releases
+	// up to 0.11.0.
 	Created int64 `json:"created,omitempty"`
 	// FounderID is the ID under which Config.Cluster lists the node, if the cluster has given it another one.
 	FounderID uint64 `json:"founder_id,omitempty"`

@@ -16,7 +16,7 @@ func fillWithRestored(fs vfs.FS) error { return Fill(fs, rand.Uint64, "/data", b
 func buildRestored(fs vfs.FS, cluster byte) func(old *Dir, root string) error {
 	return func(_ *Dir, root string) error {
 		d := &Dir{fs: fs, rand: rand.Uint64, root: root}
-		d.BeginRestore(uint64(cluster), 1, nil)
+		d.BeginRestore(uint64(cluster), 1, nil, time.Now())
 		return errors.Join(d.CheckEmpty(), fs.MkdirAll(d.Path(FirstState), 0o700),
 			d.Sub(FirstState).write("table", []byte{cluster}),
 			d.FinishRestore(), Amend(fs, root, func(id *Identity) { id.Parent.RestoredTo = 5 }))

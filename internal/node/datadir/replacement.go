@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -149,13 +150,14 @@ func (d *Dir) CheckEmpty() error {
 
 // BeginRestore gives an empty directory the identity of a node whose state comes from another cluster. The caller then
 // creates FirstState and the log, and calls FinishRestore or AbortRestore.
-func (d *Dir) BeginRestore(clusterID, nodeID uint64, founders map[uint64]string) {
+func (d *Dir) BeginRestore(clusterID, nodeID uint64, founders map[uint64]string, now time.Time) {
 	d.id = Identity{
 		ClusterID: clusterID,
 		NodeID:    nodeID,
 		Cluster:   FormatCluster(founders),
 		Others:    len(founders) > 1,
 		Restored:  true,
+		Created:   now.UnixMilli(),
 	}
 }
 

@@ -76,7 +76,7 @@ func (s *Survivor) reserve(r Reservation) error {
 	if err != nil {
 		return err
 	}
-	next.BeginRestore(id.ClusterID, id.NodeID, nil)
+	next.BeginRestore(id.ClusterID, id.NodeID, nil, s.opts.Now())
 	err = s.succeed(next, members, func(m *fsm.Machine, first *fsm.Entry) error {
 		// Key versions must jump only once, or those of a later restore would be lower.
 		first.Succeeds = s.dir.HasPeers() && !initialMembersMayJump(m)

@@ -144,7 +144,7 @@ func finish(d *datadir.Dir, opts Options, o origin) error {
 		clusterID = o.clusterID(opts)
 		members = datadir.Founders(opts.Cluster)
 	}
-	d.BeginRestore(clusterID, opts.NodeID, opts.Cluster)
+	d.BeginRestore(clusterID, opts.NodeID, opts.Cluster, opts.Now())
 	d.SetQuarantine(opts.Quarantine)
 	result := func() error { return nil }
 	prepare := func(m *fsm.Machine, first *fsm.Entry) (err error) {

@@ -125,7 +125,8 @@ func (w Watch) isFormerPeer(a inquiry.Answer, own history.Copy) bool {
 		return m.RaftAddr == own.Holder.Addr && m.Incarnation != 0
 	})
 	hasBootstrapped := id.Members == nil && !id.Restored
-	isOlder := !a.Restored && a.Created < id.Created // a restored directory does not record its age
+	mayBeDrill := a.Restored && a.Created == 0 // restored by a release that did not record the time
+	isOlder := a.Created < id.Created && !mayBeDrill
 	return hadAddress && hasBootstrapped && isOlder
 }
 

@@ -77,6 +77,31 @@ func TestFirstNodeThatStartedOverHalts(t *testing.T) {
 	})
 }
 
+// The only caller has built its cluster from a token.
+func TestRecoveredCallerHaltsFirstNode(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		first := startLone(t, 1)
+		r := growFrom(t, first)
+		builder := r.all[1]
+		harness.AwaitKeyCount(t, builder, 1, "early")
+		first.Kill()
+		r.all[2].Kill()
+		harness.Recover(harness.Token(t, builder, keeps(builder)), r.all...)
+		r.awaitKeys(r.all, "early")
+		for _, p := range r.all {
+			(&harness.Node{Process: p}).AwaitVoterCount(3)
+		}
+		for _, p := range r.all {
+			p.Kill()
+		}
+		first.DropVolume()
+		harness.Recover("", first)
+		harness.AwaitKeyCount(t, first, 0, "early")
+		launch(builder)
+		r.awaitHalt(first)
+	})
+}
+
 // A cluster keeps dialling the address of a dead member, at which a sole voter now runs.
 func TestCallerSparesUnrelatedSoleVoter(t *testing.T) {
 	for name, c := range map[string]struct {
