@@ -106,6 +106,9 @@ func FindSuccessor(
 		return nil, err
 	}
 	lines, err := reader.Outlines(ctx)
+	if !slices.Contains(lines.Clusters(), cluster) { // its timeline has been discarded
+		lines = slices.Insert(lines, 0, archive.Outline{Cluster: cluster})
+	}
 	next, found := lines.Successor(cluster)
 	if !found || next.Owner() != installation || slices.Contains(lines.Heads().Clusters(), cluster) {
 		return nil, err
@@ -116,13 +119,13 @@ func FindSuccessor(
 // probeTimeout is how long an unreachable archive delays a restart.
 const probeTimeout = 2 * time.Second
 
-// findArchive returns the archive of the shard that has a cluster's timeline, or nil.
+// findArchive returns the archive of the shard that has the timeline of a cluster or of its successor, or nil.
 func findArchive(ctx context.Context, location objectstore.Store, cluster archive.ClusterID) (*archive.Reader, error) {
 	open := func(ctx context.Context, id uint32) (*archive.Reader, error) {
 		store := objectstore.Timed(archive.ShardStore(location, id))
 		reader, err := archive.OpenReader(ctx, store, archive.Identities{})
-		isOwn := func(line archive.Line) bool { return line.Cluster == cluster }
-		if errors.Is(err, archive.ErrNoArchive) || err == nil && !slices.ContainsFunc(reader.Lines(), isOwn) {
+		names := func(line archive.Line) bool { return line.Cluster == cluster || line.Follows(cluster) }
+		if errors.Is(err, archive.ErrNoArchive) || err == nil && !slices.ContainsFunc(reader.Lines(), names) {
 			return nil, nil
 		}
 		return reader, err

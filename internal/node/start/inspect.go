@@ -26,6 +26,7 @@ type Inspection struct {
 	found          datadir.Findings
 	recovery       *history.Step // nil unless the node takes part in the choice
 	successorBegan int64         // see decide.Facts
+	succeeded      uint64        // the cluster to which successorBegan refers
 }
 
 // Recovers reports whether the node takes part in the choice of its token.
@@ -53,6 +54,7 @@ func Inspect(ctx context.Context, cfg Config) (Inspection, error) {
 	}
 	if !s.Recovers() {
 		s.successorBegan = s.findSuccessor(ctx)
+		s.succeeded = s.found.Identity.ClusterID
 	}
 	dir := s.directory()
 	dir.Requested = s.isDirRequested()

@@ -3,7 +3,10 @@
 package recovery_test
 
 import (
+	"maps"
+	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -88,9 +91,8 @@ func TestRecoveredCallerHaltsFirstNode(t *testing.T) {
 		r.all[2].Kill()
 		harness.Recover(harness.Token(t, builder, keeps(builder)), r.all...)
 		r.awaitKeys(r.all, "early")
-		for _, p := range r.all {
-			(&harness.Node{Process: p}).AwaitVoterCount(3)
-		}
+		leader := &harness.Node{Process: builder}
+		leader.AwaitVoters(slices.Collect(maps.Keys(leader.Roster()))...)
 		for _, p := range r.all {
 			p.Kill()
 		}
@@ -149,11 +151,25 @@ func replaceElsewhere(t *testing.T, archive string) *nodetest.Process {
 	return p
 }
 
+// discardTimeline deletes a timeline as the manual says.
+func discardTimeline(t *testing.T, archive, cluster string) {
+	manifests, _ := filepath.Glob(filepath.Join(archive, "lines", cluster+".*"))
+	if len(manifests) == 0 {
+		t.Fatalf("%s has no timeline %s", archive, cluster)
+	}
+	for _, path := range append(manifests, filepath.Join(archive, cluster)) {
+		if err := os.RemoveAll(path); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestReplacedClusterWaitsAtItsStart(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		archive := filepath.Join(t.TempDir(), "archive")
 		r := startWith(t, 3, "--archive", archive)
 		harness.SetArchived(t, r.all[0], "early")
+		replaced := r.all[0].RaftField("cluster")
 		for _, p := range r.all {
 			p.Kill()
 		}
@@ -162,6 +178,13 @@ func TestReplacedClusterWaitsAtItsStart(t *testing.T) {
 		for _, p := range r.all {
 			awaitInLog(t, p, "the archive shows that another cluster has replaced")
 		}
+		mustNotServe(t, r.all...)
+
+		for _, p := range r.all {
+			p.Kill()
+		}
+		discardTimeline(t, archive, replaced)
+		launch(r.all...)
 		mustNotServe(t, r.all...)
 
 		harness.Recover(harness.Token(t, r.all[0], keeps(r.all[0])+".*Gives up"), r.all...)

@@ -44,7 +44,7 @@ func (f Facts) isReplacedInArchive() bool {
 	isInUse := func(p *Peer) bool {
 		return p.Copy.Cluster == f.Dir.ClusterID && (p.View.HasLeader || hasLaterWrite(p.Copy))
 	}
-	hasSuccessor := f.SuccessorBegan != 0 && f.Dir.ClusterID != 0 // follow, or the operator, may have emptied it
+	hasSuccessor := f.SuccessorBegan != 0 && f.Dir.ClusterID != 0 // follow may have emptied it
 	return hasSuccessor && !hasLaterWrite(f.Copy) && f.find(isInUse) == nil
 }
 
