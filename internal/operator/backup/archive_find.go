@@ -51,7 +51,7 @@ func (a Archive) Find(ctx context.Context, cfg redoubt.Config, what Query) error
 				"earlier ones, for --line.")
 		}
 		if err == nil && a.Line == 0 {
-			err = a.findInShards(ctx, cfg, query)
+			err = a.findInShards(ctx, cfg, query, &found)
 		}
 		if found > 0 || err != nil {
 			return errors.Join(err, printErr)
@@ -69,7 +69,8 @@ func (a Archive) Find(ctx context.Context, cfg redoubt.Config, what Query) error
 
 // findInShards reports the matches in the archives of the other shards. Each logs its part of a flush at its own time,
 // and a rewind must precede the earliest. Their indexes mean nothing in this archive, so they go to standard error.
-func (a Archive) findInShards(ctx context.Context, cfg redoubt.Config, query redoubt.ArchiveQuery) error {
+// It adds their number to found.
+func (a Archive) findInShards(ctx context.Context, cfg redoubt.Config, query redoubt.ArchiveQuery, found *int) error {
 	source, err := a.Source.AsArchive()
 	if err != nil {
 		return err
@@ -87,6 +88,7 @@ func (a Archive) findInShards(ctx context.Context, cfg redoubt.Config, query red
 			err = opened.Find(ctx, cfg, 0, query, func(c redoubt.LoggedCall) bool {
 				fmt.Fprintf(a.env().Stderr(), "Shard %d has %s at %s, in database %d.\n", id, formatCall(c.Args),
 					archive.FormatTime(c.Time), c.DB)
+				*found++
 				return true
 			})
 		}
