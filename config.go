@@ -300,18 +300,9 @@ func (c Config) resolve() node.Config {
 	}
 }
 
-// HasData reports whether dir already contains a node's data.
-func HasData(dir string) bool { return datadir.HasData(dir) }
-
-// NodeIn returns the id of the node that owns dir, or 0 if none has been assigned yet.
-func NodeIn(dir string) uint64 { return datadir.NodeIn(dir) }
-
 // ClientsPossible returns how many client connections fit within the process's open-file limit after reserving a node's
 // own files, or 0 if the limit is unknown.
 func ClientsPossible() int { return node.ClientsPossible() }
 
 // ParseCluster parses a member list of the form 1=host:port,2=host:port.
 func ParseCluster(s string) (map[uint64]string, error) { return datadir.ParseCluster(s) }
-
-// FormatCluster is the inverse of ParseCluster. The nodes are sorted by id.
-func FormatCluster(cluster map[uint64]string) string { return datadir.FormatCluster(cluster) }

@@ -11,6 +11,7 @@ import (
 
 	"redoubt"
 	"redoubt/internal/interop/redisconf"
+	"redoubt/internal/node/datadir"
 	"redoubt/internal/operator/client"
 	"redoubt/internal/operator/location"
 	"redoubt/internal/system/dial"
@@ -111,7 +112,7 @@ func (n *Node) NodeConfig() (redoubt.Config, error) {
 			return cfg, fmt.Errorf("--cluster: %w", err)
 		}
 		if !cfg.Founder() && len(cfg.Join) == 0 { // the address of a founder overrules the id in a restored directory
-			cfg.ID = redoubt.NodeIn(cfg.DataDir)
+			cfg.ID = datadir.NodeIn(cfg.DataDir)
 		}
 	}
 	err = n.addresses(&cfg)
@@ -182,7 +183,7 @@ func (n *Node) ServerConfig() server.Config {
 // already locks clients out.
 func (n *Node) defaultPassword() string {
 	if !n.Server.ResetPassword && n.Server.RequirePass == n.file.fallback &&
-		(n.Server.ACLFile != "" || redoubt.NodeIn(n.Config.DataDir) != 0) {
+		(n.Server.ACLFile != "" || datadir.NodeIn(n.Config.DataDir) != 0) {
 		return ""
 	}
 	return n.Server.RequirePass

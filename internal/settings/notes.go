@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"redoubt"
+	"redoubt/internal/node/datadir"
 	"redoubt/internal/system/memory"
 )
 
@@ -56,7 +57,7 @@ func (n *Node) unused() (notes []string) {
 		},
 		{
 			n.Server.RequirePass == "" && toolPassword != "" && len(n.Config.Join) == 0 &&
-				!redoubt.HasData(n.Config.DataDir),
+				!datadir.HasData(n.Config.DataDir),
 			"REDOUBT_PASSWORD is for commands that connect to a node: REDOUBT_REQUIREPASS protects the node itself",
 		},
 	} {
@@ -135,7 +136,7 @@ func strayVariables(tools []ToolFlag, environ []string) (notes []string) {
 // redisFiles returns a warning if Redis's data files are in or beside the directory of a new node, and "" otherwise.
 // The node does not read those files, and their owner may not expect it to start empty.
 func redisFiles(dataDir string) string {
-	if redoubt.HasData(dataDir) {
+	if datadir.HasData(dataDir) {
 		return ""
 	}
 	for _, dir := range []string{dataDir, filepath.Dir(dataDir)} {

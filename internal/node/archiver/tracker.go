@@ -522,8 +522,8 @@ func (tr *tracker) prunes(s raftnode.Status, deletes bool) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	ids := tr.able(s, func(r report) bool { return r.CanPrune })
-	if len(ids) == 0 && !deletes { // one node still measures; release 0.8.0, which reports no key, cannot
-		ids = tr.able(s, func(r report) bool { return r.CanShip && r.Key != "" })
+	if len(ids) == 0 && !deletes { // one node still measures
+		ids = tr.able(s, func(r report) bool { return r.CanShip })
 	}
 	return len(ids) == 0 || ids[0] == tr.self
 }

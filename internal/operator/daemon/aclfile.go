@@ -8,6 +8,7 @@ import (
 
 	"redoubt"
 	"redoubt/internal/command"
+	"redoubt/internal/node/datadir"
 	"redoubt/internal/settings"
 )
 
@@ -33,7 +34,7 @@ func checkACLFile(s *settings.Node) error {
 // requireACLFileToFound refuses to bootstrap a cluster if its ACL file is missing. Any other node may get users from
 // its cluster, so its server defers the check until there is a leader.
 func requireACLFileToFound(s *settings.Node, cfg *redoubt.Config) error {
-	mayGetUsers := redoubt.HasData(s.Config.DataDir) || s.Config.SelfHeal || len(s.Config.Join) > 0 ||
+	mayGetUsers := datadir.HasData(s.Config.DataDir) || s.Config.SelfHeal || len(s.Config.Join) > 0 ||
 		len(s.ShardOf) > 0 || cfg.Recovery != ""
 	if s.Server.ACLFile == "" || mayGetUsers {
 		return nil

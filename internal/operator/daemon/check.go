@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"redoubt"
+	"redoubt/internal/node/datadir"
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/settings"
 )
@@ -59,7 +60,7 @@ func Check(s *settings.Node) error {
 		fmt.Fprintln(s.Env.Stdout(), "the node starts, but connects only to peers whose CA file trusts its certificate")
 	case err == nil:
 		fmt.Fprintln(s.Env.Stdout(), "the settings are good")
-	case redoubt.HasData(s.Config.DataDir):
+	case datadir.HasData(s.Config.DataDir):
 		// The systemd unit runs this check, which must not keep such a node from starting.
 		fmt.Fprintf(s.Env.Stdout(), "%v\nthe node admits clients only if its cluster already has users\n", err)
 	default:

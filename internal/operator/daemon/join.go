@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"redoubt"
+	"redoubt/internal/node/datadir"
 	"redoubt/internal/settings"
 	"redoubt/internal/shard/link"
 )
@@ -69,7 +70,7 @@ func checkJoin(s *settings.Node, cfg *redoubt.Config) error {
 		return errors.New("--join and --id exclude each other: the cluster gives the id; leave --id out")
 	}
 	for _, addr := range cfg.Join {
-		if !isHostPort(addr) && !redoubt.HasData(s.Config.DataDir) {
+		if !isHostPort(addr) && !datadir.HasData(s.Config.DataDir) {
 			return fmt.Errorf("--join: %q is not host:port, the address for clients of a running node", addr)
 		}
 	}

@@ -39,7 +39,7 @@ type Instance struct {
 func Prepare(s *settings.Node, log *zap.Logger) (*Instance, error) {
 	logFindings(s.Redis.Findings, log)
 	files := s.Redis.Persistence
-	if redoubt.HasData(files.Dir) {
+	if datadir.HasData(files.Dir) {
 		return nil, fmt.Errorf("%s is the data directory of a node, not that of Redis: start the program as redoubt",
 			files.Dir)
 	}

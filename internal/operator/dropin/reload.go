@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"redoubt"
 	"redoubt/internal/interop/redisdata"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/offline"
@@ -21,7 +20,7 @@ import (
 // node opens its data.
 func (in *Instance) Reload(ctx context.Context) error {
 	env, root := in.settings.Env, in.dir.DataDir()
-	if !redoubt.HasData(root) {
+	if !datadir.HasData(root) {
 		return nil
 	}
 	source, err := in.resolve()

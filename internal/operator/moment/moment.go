@@ -128,14 +128,3 @@ func checkLocalZone(location *time.Location) error {
 	return fmt.Errorf("TZ=%s is not a time zone such as Europe/Berlin: correct it, or add an offset, such as +01:00",
 		name)
 }
-
-// ParseAbsolute is like Parse, but rejects text whose meaning depends on the current date or time zone.
-func ParseAbsolute(text string) (time.Time, error) {
-	here, errHere := Parse(text, time.Unix(0, 0).UTC())
-	there, errThere := Parse(text, time.Unix(1e9, 0).In(time.FixedZone("", 3600)))
-	if errHere != nil || errThere != nil || !here.Equal(there) {
-		return time.Time{},
-			fmt.Errorf("%q is not an absolute time with a date and a zone, such as 2026-12-24T18:00:00Z", text)
-	}
-	return here.UTC(), nil
-}

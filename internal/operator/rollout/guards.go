@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"redoubt"
+	"redoubt/internal/node/datadir"
 	"redoubt/internal/operator/client"
 	"redoubt/internal/redis/redisreply"
 	"redoubt/internal/settings"
@@ -59,7 +59,7 @@ func RefuseEmptyPassword(node *settings.Node) error {
 		return err == nil || redisreply.Is(err, redisreply.Any)
 	}
 	peers := slices.Concat(node.ShardOf, node.Config.Join)
-	if !redoubt.HasData(node.Config.DataDir) && !slices.ContainsFunc(peers, isRunning) {
+	if !datadir.HasData(node.Config.DataDir) && !slices.ContainsFunc(peers, isRunning) {
 		return errEmptyPassword
 	}
 	fmt.Fprintln(node.Env.Stderr(), "warning:", errEmptyPassword)

@@ -53,7 +53,7 @@ var ambientExceptions = map[string][]string{
 		"internal/interop/aof",             // a temporary directory
 		"internal/interop/redisdata",       // Redis's own files
 		"internal/node/backup/archive.go",  // a temporary directory
-		"internal/node/datadir/datadir.go", // the public HasData and NodeIn take only a path, and only read
+		"internal/node/datadir/datadir.go", // HasData and NodeIn take only a path, and only read
 		"internal/storage/atomicfile",      // the operator's own files
 	},
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"redoubt"
+	"redoubt/internal/node/datadir"
 )
 
 func dropVolume(_ *cluster, v victim) {
@@ -89,7 +89,7 @@ func unmountVolumes(c *cluster, v victim) {
 	}
 	time.Sleep(pick(c.dice, 2*time.Second, 2*time.Second, 12*time.Second))
 	for _, n := range empty {
-		if redoubt.HasData(n.Dir) {
+		if datadir.HasData(n.Dir) {
 			c.must(fmt.Errorf("%v has started afresh, although its cluster has data", n))
 		}
 		n.kill()
