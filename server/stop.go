@@ -118,7 +118,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 }
 
 // drain calls connection.Conn.Drain for all sessions. The nodes that serve relayed clients do the same when they learn
-// of the stop, unless they run an older release.
+// of the stop.
 func (a *acceptor) drain(force bool) {
 	for _, c := range a.clients.all() {
 		c.Conn.Drain(force)

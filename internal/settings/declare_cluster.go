@@ -28,9 +28,8 @@ func (n *Node) clusterSettings() []Setting {
 		{
 			Name:  "self-heal",
 			Value: yesNo(&n.Config.SelfHeal),
-			Help: "Rejoin the cluster automatically if the data directory is lost or damaged. Bootstrapping a new " +
-				"cluster then requires all initial members.",
-			More: "See [healing](../concepts/self-healing.md).",
+			Help:  "Rejoin the cluster automatically if the data directory is lost or damaged.",
+			More:  "See [healing](../concepts/self-healing.md).",
 		},
 		{
 			Name:        "installation",

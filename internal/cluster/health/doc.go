@@ -28,5 +28,5 @@
 //   - A link is compared with its own best round-trip time, so a distant member is not considered unhealthy.
 //   - A stalled link recovers only when a large frame gets through, so its sender pads the probes until then. The other
 //     links of both ends are also padded, which shows whether the link or a node is at fault.
-//   - A member that sends no reports, such as one running release 0.9.0, is judged by its Raft progress.
+//   - A member that sends no reports is judged by its Raft progress.
 package health

@@ -192,7 +192,7 @@ func Ask(engine Engine, node uint64, client Client, args ...[]byte) (resp.Reply,
 }
 
 // AskReport decodes the JSON report of another node. Unlike a call, it needs no session there, so it does not show in
-// statistics or logs. Releases up to 0.10.0 answer with their Readiness, which fails to decode.
+// statistics or logs.
 func AskReport(engine Engine, node uint64, report any) error {
 	carry, err := Open(engine, node, Client{Probe: true, Report: true})
 	if err != nil {
