@@ -47,9 +47,14 @@ func survivorError(s Sighting) error {
 const ownerAdvice = "If this cluster is a copy, give it an empty Config.Archive. Set that name as " +
 	"Config.Installation only if it replaces the original for good"
 
-// CheckOwner returns an error if the archive belongs to an installation that has neither of two names.
+// CheckOwner returns an error if the archive belongs to an installation that has neither of two names. One that still
+// has a head there remains an owner, even if a drill has been told to begin a timeline beside it.
 func (a Archive) CheckOwner(installation, renamedFrom string) error {
-	for _, head := range a.Lines.Heads() {
+	heads := a.Lines.Heads()
+	if slices.ContainsFunc(heads, func(head archive.Outline) bool { return head.Owner() == installation }) {
+		return nil
+	}
+	for _, head := range heads {
 		if !history.Owns(installation, head.Owner(), renamedFrom) {
 			return fmt.Errorf("%w. %s", ownerError(head, installation), ownerAdvice)
 		}

@@ -214,3 +214,25 @@ func TestSuccessorSparesClusterThatWroteLater(t *testing.T) {
 		r.awaitKeys(r.all, "early", "later")
 	})
 }
+
+func TestDrillLeavesArchiveToProduction(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		archive := filepath.Join(t.TempDir(), "archive")
+		r := startWith(t, 3, "--archive", archive)
+		harness.SetArchived(t, r.all[0], "early")
+		drill := harness.NewNode(t, 1, "--archive", archive, "--installation=drill", "--archive-new-line").Process
+		if out, status := harness.Run("restore", "--from", archive, "--data-dir", drill.Dir); status != 0 {
+			t.Fatal(out)
+		}
+		drill.Start()
+		harness.SetArchived(t, drill, "drill")
+		drill.Kill()
+		time.Sleep(time.Minute)
+		harness.SetArchived(t, r.all[0], "later")
+		own := r.all[0].RaftField("cluster")
+		launchWaiting(t, r.all...)
+		harness.Recover(harness.Token(t, r.all[0], "Keep timeline "+own), r.all...)
+		r.awaitKeys(r.all, "early", "later")
+		harness.SetArchived(t, r.all[0], "recovered")
+	})
+}
