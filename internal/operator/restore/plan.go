@@ -382,6 +382,10 @@ func (p *planner) keepServing(sh *shardScene, newest member) option {
 	for _, m := range dissenters {
 		o.step.Members = append(o.step.Members, m.RaftAddr)
 		o.step.Dissenters = append(o.step.Dissenters, m.data.Incarnation)
+		if m.isInitial() && !newest.Lists(m.RaftAddr) {
+			o.notes = append(o.notes, fmt.Sprintf("%s is no member of that cluster. Retire it, or replace its "+
+				"--cluster and --id with --join.", m.RaftAddr))
+		}
 	}
 	o.step.Builder = newest.RaftAddr
 	p.replace(&o, dissenters, nil)

@@ -221,7 +221,7 @@ func TestDrillLeavesArchiveToProduction(t *testing.T) {
 		r := startWith(t, 3, "--archive", archive)
 		harness.SetArchived(t, r.all[0], "early")
 		drill := harness.NewNode(t, 1, "--archive", archive, "--installation=drill", "--archive-new-line").Process
-		if out, status := harness.Run("restore", "--from", archive, "--data-dir", drill.Dir); status != 0 {
+		if out, err := harness.Run("restore", "--from", archive, "--data-dir", drill.Dir); err != nil {
 			t.Fatal(out)
 		}
 		drill.Start()
@@ -234,5 +234,28 @@ func TestDrillLeavesArchiveToProduction(t *testing.T) {
 		harness.Recover(harness.Token(t, r.all[0], "Keep timeline "+own), r.all...)
 		r.awaitKeys(r.all, "early", "later")
 		harness.SetArchived(t, r.all[0], "recovered")
+	})
+}
+
+func TestReplacedNodeJoinsSuccessorElsewhere(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		archive := filepath.Join(t.TempDir(), "archive")
+		r := startWith(t, 3, "--archive", archive)
+		harness.SetArchived(t, r.all[0], "early")
+		for _, p := range r.all {
+			p.Kill()
+		}
+		successor := replaceElsewhere(t, archive)
+		old := r.all[2]
+		old.Launch()
+		token := harness.Token(t, old, "Keep the serving cluster.*replace its --cluster and --id with --join")
+		old.Kill()
+		for _, flag := range []string{"--cluster", "--id"} {
+			i := slices.Index(old.Args, flag)
+			old.Args = slices.Delete(old.Args, i, i+2)
+		}
+		old.Args = append(old.Args, "--join", successor.Addr)
+		harness.Recover(token, old)
+		harness.AwaitKeyCount(t, old, 2, "early", "new")
 	})
 }
