@@ -79,7 +79,8 @@ func (m *merger) flush() error {
 	_ = m.conn.Flush() // Receive returns the error
 	for _, r := range m.pending {
 		if err := r.handle(m.conn.Receive()); err != nil && m.err == nil {
-			m.err = fmt.Errorf("%s may not have been added: %w", r.subject, err)
+			m.err = fmt.Errorf("the export is incomplete, and can be run again; %s may not have been added: %w",
+				r.subject, err)
 		}
 	}
 	m.progress(m.bytes)
