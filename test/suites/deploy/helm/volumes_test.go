@@ -83,10 +83,7 @@ func TestRecoverFromLastPod(t *testing.T) {
 	withFounders(t, func(s *site, values string) {
 		keys := s.writeKeys()
 		s.leadFrom(pod2) // the empty pods may then ask for places that nobody can grant
-		s.call(pod2, "SET", "k", "this pod has the whole log")
-		s.LoseVolumes("data", pod0, pod1)
-		s.expectWaiting("recover --plan", pod0, pod1)
-		s.upgrade(values + s.choose(pod2, "^Keep redoubt-2.*Recommended"))
+		s.upgrade(values + s.loseMajority())
 		s.awaitHealed(keys)
 	})
 }
