@@ -1,6 +1,6 @@
 package settings
 
-const byToken = "run `redoubt recover --plan --at TIME`, and pass its token as --recovery"
+const byToken = "delete it; only for a new recovery, run `redoubt recover --plan`, and pass its token as --recovery"
 
 func (n *Node) archiveSettings() []Setting {
 	return []Setting{
