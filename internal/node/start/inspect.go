@@ -26,7 +26,7 @@ type Inspection struct {
 	found          datadir.Findings
 	recovery       *history.Step // nil unless the node takes part in the choice
 	successorBegan int64         // see decide.Facts
-	succeeded      uint64        // the cluster to which successorBegan refers
+	checkedCluster uint64        // the cluster to which successorBegan refers
 }
 
 // Recovers reports whether the node takes part in the choice of its token.
@@ -52,10 +52,7 @@ func Inspect(ctx context.Context, cfg Config) (Inspection, error) {
 	if err != nil {
 		return s.Inspection, nil
 	}
-	if !s.Recovers() {
-		s.successorBegan = s.findSuccessor(ctx)
-		s.succeeded = s.found.Identity.ClusterID
-	}
+	s.checkForSuccessor(ctx)
 	dir := s.directory()
 	dir.Requested = s.isDirRequested()
 	s.MustRun = s.Recovers() || s.successorBegan != 0 || decide.NeedsAnswers(dir, cfg.settings())
@@ -63,6 +60,14 @@ func Inspect(ctx context.Context, cfg Config) (Inspection, error) {
 		return s.Inspection, nil
 	}
 	return s.Inspection, s.checkSeeds(ctx)
+}
+
+// checkForSuccessor looks once for each cluster, since the operator may exchange the directory of a waiting node.
+func (s *starter) checkForSuccessor(ctx context.Context) {
+	if cluster := s.found.Identity.ClusterID; cluster != s.checkedCluster && !s.Recovers() {
+		s.checkedCluster = cluster
+		s.successorBegan = s.findSuccessor(ctx)
+	}
 }
 
 // findSuccessor returns the value of decide.Facts.SuccessorBegan. An outage of the archive must not stop a restart, so

@@ -314,9 +314,7 @@ func (s *starter) gather(ctx context.Context) (f decide.Facts, err error) {
 	if err := s.describeDirectory(); err != nil {
 		return f, err
 	}
-	if s.found.Identity.ClusterID != s.succeeded { // the directory has been emptied or restored since
-		s.successorBegan = 0
-	}
+	s.checkForSuccessor(ctx)
 	s.freeBytes, _ = s.cfg.DiskUsage(s.cfg.DataDir) // 0 means unknown
 	s.agent.Set(s.answer())
 	waited := time.Since(s.began)

@@ -192,6 +192,23 @@ func TestReplacedClusterWaitsAtItsStart(t *testing.T) {
 	})
 }
 
+func TestReplacedDirectoryReturnsToWaitingNode(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		archive := filepath.Join(t.TempDir(), "archive")
+		p := startWith(t, 1, "--archive", archive).all[0]
+		harness.SetArchived(t, p, "early")
+		p.Kill()
+		replaceElsewhere(t, archive).Kill()
+		replaced := p.SnapshotVolume()
+		launchWaiting(t, p)
+		if err := os.CopyFS(p.Dir, os.DirFS(replaced)); err != nil {
+			t.Fatal(err)
+		}
+		awaitInLog(t, p, "the archive shows that another cluster has replaced")
+		mustNotServe(t, p)
+	})
+}
+
 // A drill has taken over the archive while production was unreachable.
 func TestSuccessorSparesClusterThatWroteLater(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
