@@ -35,12 +35,12 @@ func (i *importCmd) Run(ctx context.Context, node *settings.Node) error {
 // otherAccess holds the flags for a second server. The passwords and certificates for --addr are never sent to it.
 type otherAccess struct {
 	User         string `help:"User to log in as on the other server."`
-	Password     string `help:"Password for ${flag}-user. Prefer ${variable}_PASSWORD or ${flag}-password-file, since other local users can see flags."`
-	PasswordFile string `help:"Read the password for ${flag}-user from the first line of this file."`
+	Password     string `help:"Password for that user. Prefer ${variable} or a password file, since other local users can see flags."`
+	PasswordFile string `help:"Read that password from the first line of this file."`
 	TLS          bool   `name:"tls" help:"Connect to the other server with TLS. Use --tls for the connection to --addr."`
 	Cacert       string `help:"CA certificates (PEM) for verifying the other server. Default: the system roots."`
 	Cert         string `help:"Client certificate (PEM) to present to the other server."`
-	Key          string `help:"Private key (PEM) for ${flag}-cert."`
+	Key          string `help:"Private key (PEM) for that certificate."`
 	SNI          string `name:"sni" help:"Name to expect in the other server's certificate. Default: the host being connected to."`
 	Insecure     bool   `help:"Do not verify the other server's certificate."`
 }
@@ -81,7 +81,7 @@ type exportCmd struct {
 	For      string      `help:"Server that will load the RDB file: redis (7.0), redis-7.2, redis-8.6 or valkey. Later versions can load it as well." enum:"redis,redis-7.2,redis-8.6,valkey" default:"redis"`
 
 	Into   *string     `placeholder:"HOST:PORT" env:"-" help:"Instead of writing commands, add the keys to this other server, whose clients may keep writing. Keys that it already has are listed and left alone."`
-	Access otherAccess `embed:"" prefix:"into-" set:"flag=--into" set:"variable=REDOUBT_INTO"`
+	Access otherAccess `embed:"" prefix:"into-" set:"variable=REDOUBT_INTO_PASSWORD"`
 }
 
 func (e *exportCmd) options(env *osenv.Env) *moving.Export {
@@ -120,7 +120,7 @@ type compareCmd struct {
 	nodeAddr `embed:""`
 
 	With   string      `required:"" placeholder:"HOST:PORT" help:"The other server: Redis, Valkey, any node of a Redis Cluster, or a node of another Redoubt cluster."`
-	Access otherAccess `embed:"" prefix:"with-" set:"flag=--with" set:"variable=REDOUBT_WITH"`
+	Access otherAccess `embed:"" prefix:"with-" set:"variable=REDOUBT_WITH_PASSWORD"`
 
 	MoveDB    map[int]int   `placeholder:"FROM=TO" help:"Compare database FROM of the other server with database TO of this cluster, as after import --move-db. May be repeated."`
 	Tolerance time.Duration `default:"1s" help:"Treat expiry times as equal if they differ by no more than this."`
