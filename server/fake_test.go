@@ -40,6 +40,7 @@ type fakeEngine struct {
 	entered          chan struct{} // receives a value when Do starts to wait
 	status           nodeinfo.Status
 	secret           bool // result of HasSecret
+	replicaReadOnly  bool // the setting; as a voter, the engine refuses nothing
 	packing          fsm.Packing
 	asked            func()                    // called by WaitReplicas
 	sent             [][]byte                  // broadcasts of this node
@@ -362,6 +363,8 @@ func (e *fakeEngine) Version() uint32 { return max(e.status.Version, 1) }
 func (e *fakeEngine) Shards() link.Cluster { return e.shards }
 
 func (e *fakeEngine) HasSecret() bool { return e.secret }
+
+func (e *fakeEngine) ReplicaReadOnly() (set, refuses bool) { return e.replicaReadOnly, false }
 
 func (e *fakeEngine) Raft(_ context.Context, args [][]byte) resp.Reply {
 	return resp.NewSimple(fmt.Sprintf("%q", args))

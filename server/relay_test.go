@@ -261,14 +261,10 @@ func TestRelayBetweenLockedAndOpenNodes(t *testing.T) {
 	}
 }
 
-// readOnlyVoter is a voter with replica-read-only yes, as in most settings files of Redis.
-type readOnlyVoter struct{ Engine }
-
-func (readOnlyVoter) ReplicaReadOnly() (set, refuses bool) { return true, false }
-
+// Most settings files of Redis say replica-read-only yes.
 func TestVoterRelaysDespiteReplicaReadOnly(t *testing.T) {
-	behind, current := startServer(t, Config{}), startServer(t, Config{})
-	behind.state.engine = readOnlyVoter{behind.engine}
+	readOnly := func(e *fakeEngine) { e.replicaReadOnly = true }
+	behind, current := startNode(t, 1, Config{}, readOnly), startServer(t, Config{})
 	behind.relayTo(t, current)
 	behind.engine.behind.Store(true)
 	if got := behind.dial(t).call("SET", "k", "v"); got != "+OK\r\n" {
