@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/archive"
 	"redoubt/internal/cluster/history"
+	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/offline"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/restorepoint"
@@ -27,13 +28,22 @@ func (r *Recoverer) restoreArchive(ctx context.Context, opts offline.Options) er
 		return err
 	}
 	opts.Now = func() time.Time { return time.UnixMilli(r.Choice.At) } // a future time selects the newest state
-	if r.Choice.At != 0 && len(r.archives) > 1 {
+	if r.Choice.At != 0 && len(r.archives) > 1 && r.involvesOtherShards() {
 		target, err = r.agreedTarget(ctx, opts, target)
 	}
 	if err == nil {
 		_, err = offline.RestoreArchive(ctx, opts, reader, target, nil)
 	}
 	return err
+}
+
+// involvesOtherShards reports whether other shards are restored too, or have a history after the chosen time. Any other
+// archive is that of a removed shard, and ends with an outdated map.
+func (r *Recoverer) involvesOtherShards() bool {
+	outlastsChoice := func(a lineage.Archive) bool {
+		return a.Shard != r.Step.Shard && a.Lines.Newest().UnixMilli() > r.Choice.At
+	}
+	return len(r.Choice.Steps) > 1 || slices.ContainsFunc(r.archives, outlastsChoice)
 }
 
 // agreedTarget adjusts the target so that all restored shards agree on the outcome of every slot move. Each shard

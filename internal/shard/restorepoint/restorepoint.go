@@ -70,7 +70,7 @@ type Result struct {
 	Absent []shard.ID
 }
 
-// ErrNoSharding means that no shard has a map at the chosen time.
+// ErrNoSharding means that the home shard has all keys, and no map, at the chosen time.
 var ErrNoSharding = errors.New("sharding was off at that time")
 
 // Find returns restore points from which SHARD REPAIR can give every slot one owner, with its data. logs must include
@@ -90,7 +90,7 @@ func Find(logs map[shard.ID]Log) (Result, error) {
 			return Result{}, err
 		}
 	}
-	if c.newestMap() == nil {
+	if c.isShardingOff() {
 		return Result{}, ErrNoSharding
 	}
 	for lacking := c.lacking(); !lacking.Empty(); lacking = c.lacking() {
@@ -139,6 +139,12 @@ func (c *finder) records() (all []*shard.Record) {
 		}
 	}
 	return all
+}
+
+// isShardingOff is true before the first map, and after the last. A removed shard keeps its map, but has no slots.
+func (c *finder) isShardingOff() bool {
+	isInUse := func(r *shard.Record) bool { return r.Self == shard.Home || stored(r) != slots.Set{} }
+	return !slices.ContainsFunc(c.records(), isInUse)
 }
 
 func (c *finder) newestMap() (m *shard.Map) {
