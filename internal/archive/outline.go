@@ -44,6 +44,12 @@ func (o Outline) Newest() time.Time {
 		time.Time.Compare)
 }
 
+// LacksShard reports whether the timeline is known to end with a shard map that has no such shard.
+func (o Outline) LacksShard(id uint32) bool {
+	isRosterInLog := o.Roster.Index <= o.End // otherwise the log may end before the removal
+	return isRosterInLog && o.Roster.Shards != nil && !slices.Contains(o.Roster.Shards, id)
+}
+
 // NeverServed reports whether the timeline's cluster added nothing to its parent's state. An automatically restored
 // cluster serves no clients until it has archived a base snapshot.
 func (o Outline) NeverServed() bool {

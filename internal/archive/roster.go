@@ -17,6 +17,14 @@ type Roster struct {
 	Index        uint64   `json:"index"`
 	Installation string   `json:"installation,omitempty"`
 	Members      []string `json:"members"` // the Raft addresses, sorted
+	// Shards are the numbers in the shard map, or nil if the writer did not record them. A removed shard keeps its
+	// archive, and after the loss of all nodes nothing else tells it from one that is missing.
+	Shards []uint32 `json:"shards,omitempty"`
+}
+
+// ListsSame reports whether two rosters have the same members and shards.
+func (r Roster) ListsSame(other Roster) bool {
+	return slices.Equal(r.Members, other.Members) && slices.Equal(r.Shards, other.Shards)
 }
 
 func rostersDir(line ClusterID) string { return line.String() + "/members/" }
@@ -43,7 +51,7 @@ func (w *Writer) RecordRoster(ctx context.Context, r Roster) error {
 		return err
 	}
 	r.Installation = cmp.Or(r.Installation, stored.Installation)
-	if r.Installation == stored.Installation && slices.Equal(r.Members, stored.Members) {
+	if r.Installation == stored.Installation && r.ListsSame(stored) {
 		return nil
 	}
 	r.Format = format

@@ -92,6 +92,7 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	}
 	if n.link != nil {
 		cfg.Shard = n.shardNumber
+		cfg.Shards = n.shardNumbers
 	}
 	if n.platform.archive != nil {
 		n.platform.archive(&cfg)

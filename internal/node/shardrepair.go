@@ -110,3 +110,16 @@ func (n *Node) shardNumber() (id uint32, known bool) {
 	}
 	return 0, err == nil && !n.Shards().Joining()
 }
+
+// shardNumbers is archiver.Config.Shards.
+func (n *Node) shardNumbers() (ids []uint32) {
+	if n.state.Ownership() == nil { // sharding is off
+		return []uint32{uint32(shard.Home)}
+	}
+	if view := n.Shards().View(); view != nil {
+		for _, s := range view.Map.Shards {
+			ids = append(ids, uint32(s.ID))
+		}
+	}
+	return ids
+}

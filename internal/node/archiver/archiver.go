@@ -68,6 +68,8 @@ type Config struct {
 	// Shard returns the number of the node's shard, which selects a part of Store, or 0 without sharding. It may be
 	// nil.
 	Shard func() (id uint32, known bool)
+	// Shards returns the value of archive.Roster.Shards. It may be nil.
+	Shards func() []uint32
 
 	Dir   *datadir.Dir
 	Group Group

@@ -591,7 +591,7 @@ func (o *opener) newLine(parent datadir.Parent) archive.Line {
 	return line
 }
 
-// recordRoster archives the members' addresses when they change. Only the preferred shipper does this.
+// recordRoster archives the members and shards when they change. Only the preferred shipper does this.
 func (o *opener) recordRoster(ctx context.Context, s raftnode.Status) error {
 	var members []string
 	for _, m := range s.Members {
@@ -604,10 +604,13 @@ func (o *opener) recordRoster(ctx context.Context, s raftnode.Status) error {
 		o.roster = nil
 		return nil
 	}
-	if o.roster != nil && slices.Equal(members, o.roster.Members) {
+	roster := archive.Roster{Index: s.Applied, Installation: o.cfg.Installation, Members: members}
+	if o.cfg.Shards != nil {
+		roster.Shards = o.cfg.Shards()
+	}
+	if o.roster != nil && roster.ListsSame(*o.roster) {
 		return nil
 	}
-	roster := archive.Roster{Index: s.Applied, Installation: o.cfg.Installation, Members: members}
 	if err := o.writer.RecordRoster(ctx, roster); err != nil {
 		return err
 	}

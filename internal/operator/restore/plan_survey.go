@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"redoubt"
+	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
@@ -321,7 +322,7 @@ func (s *surveyor) group() {
 }
 
 // addSilentShards adds the shards of which no node answers. A removed shard keeps its archive, so archives stand for
-// present shards only if no node knows the map.
+// present shards only if neither a node nor the home shard's archive knows better.
 func (s *surveyor) addSilentShards() {
 	find := func(id uint32) int {
 		return slices.IndexFunc(s.shards, func(sh *shardScene) bool { return sh.id == id })
@@ -340,12 +341,21 @@ func (s *surveyor) addSilentShards() {
 		sh := &shardScene{id: a.Shard, unseen: map[string]string{}}
 		switch {
 		case find(a.Shard) >= 0, a.CheckOwner(s.installation, "") != nil:
-		case hasMap:
+		case hasMap, s.isRemovedInArchive(a.Shard):
 			s.former = append(s.former, sh)
 		default:
 			s.shards = append(s.shards, sh)
 		}
 	}
+}
+
+// isRemovedInArchive reports whether every branch of the home shard's archive ends without a shard.
+func (s *scene) isRemovedInArchive(id uint32) bool {
+	mayHaveShard := func(head archive.Outline) bool { return !head.LacksShard(id) }
+	return slices.ContainsFunc(s.archives, func(a lineage.Archive) bool {
+		heads := a.Lines.Heads()
+		return a.Shard == uint32(shard.Home) && len(heads) > 0 && !slices.ContainsFunc(heads, mayHaveShard)
+	})
 }
 
 // knowsAllShards reports whether a node can tell which of the archived shards still exist. A home shard that serves

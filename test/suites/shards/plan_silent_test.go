@@ -69,3 +69,43 @@ func TestPlanAfterRemovalOfShard(t *testing.T) {
 		harness.Token(t, home, "Keep timeline", "--at", "now")
 	})
 }
+
+// Only the home shard's archive can tell that the other archive is left over.
+func TestLossOfAllNodesAfterRemovalOfShard(t *testing.T) {
+	for name, test := range map[string]struct {
+		sharding string
+		lingers  bool // the removed shard archives its removal, and outlives the home shard
+	}{
+		"killed":                {"yes", false},
+		"killed, sharding off":  {"no", false},
+		"lingers":               {"yes", true},
+		"lingers, sharding off": {"no", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario.Run(t, func(t *testing.T) {
+				c := startFilled(t, "--archive", t.TempDir())
+				home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+				awaitAllShipped(t, second)
+				home.MustDo("SHARD", "REMOVE", "2")
+				nodetest.Eventually(t, "shard 2 has left", func() bool { return len(c.Map().Shards) == 1 })
+				if !test.lingers {
+					second.Kill()
+				}
+				home.MustDo("CONFIG", "SET", "sharding", test.sharding)
+				loseArchived(t, home)
+				if test.lingers {
+					passMoment()
+					second.MustDo("RAFT", "ARCHIVE", "BASE")
+					second.Kill()
+				}
+				launchWaiting(t, home, "recover --plan")
+				if out := harness.Plan(home); strings.Contains(out, "shard 2") || strings.Contains(out, "REPAIR") {
+					t.Fatalf("the plan misses the removed shard:\n%s", out)
+				}
+				harness.Recover(harness.Token(t, home, "Keep timeline"), home)
+				awaitRepaired(t, home)
+				wantKeys(t, []*nodetest.Process{home})
+			})
+		})
+	}
+}
