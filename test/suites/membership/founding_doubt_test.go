@@ -56,14 +56,21 @@ func TestLongFounderEntersClusterWithoutHealing(t *testing.T) {
 	returnsWithKey(c, p, 1, 2, 3)
 	c.AwaitKnown(t)
 	harness.SetArchived(t, c.Leader(t).Process, "archived")
-	for _, flag := range []string{"--self-heal=false", "--self-heal"} {
-		p.DropVolume()
-		p.Args = append(p.Args, flag)
-		command := askForReplacement(p)
-		c.Leader(t).MustDo(command...)
-		p.Launch()
-		returnsWithKey(c, p, 1, 2, 3)
-	}
+
+	p.DropVolume()
+	command := askForReplacement(p)
+	c.Leader(t).MustDo(command...)
+	p.Launch()
+	returnsWithKey(c, p, 1, 2, 3)
+
+	// With --self-heal, the node names the command too, but keeps asking for its place.
+	p.DropVolume()
+	p.Args = append(p.Args, "--self-heal")
+	p.Launch()
+	advice := regexp.MustCompile(`too low for healing: send (RAFT REPLACE \d+ \w+)`)
+	nodetest.Eventually(t, "the node names the command", func() bool { return advice.MatchString(p.Output()) })
+	c.Leader(t).MustDo(strings.Fields(advice.FindStringSubmatch(p.Output())[1])...)
+	returnsWithKey(c, p, 1, 2, 3)
 }
 
 // TestRequestForAPlaceDoesNotPreventARestore loses the volumes one after the other.
