@@ -187,13 +187,12 @@ func TestFirstVersionLeavesTheFuture(t *testing.T) {
 	capping := c.nodes[2]
 	uncapped := capping.Args
 	capping.Args = append(slices.Clone(uncapped), "--max-cluster-version", "1")
-	running := c.nodes[1:] // their majority needs the capping node, so that node cannot look absent
-	for _, p := range running {
+	for _, p := range c.nodes {
 		p.launch()
 	}
 	leader := c.leader()
-	setClocks := func(action string) { // either node may lead when the write is logged
-		for _, p := range running {
+	setClocks := func(action string) { // any node may lead when the write is logged
+		for _, p := range c.nodes {
 			p.arm("wall-clock", action)
 		}
 	}
@@ -208,8 +207,6 @@ func TestFirstVersionLeavesTheFuture(t *testing.T) {
 	if leader.MustDo("PTTL", "lock") != 1 {
 		t.Error("the time of the log was not moved: this test misses the fault")
 	}
-	c.nodes[0].launch()
-	c.nodes[0].AwaitCaughtUp()
 	capping.Stop()
 	capping.Args = uncapped
 	capping.launch()
