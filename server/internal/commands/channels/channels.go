@@ -140,6 +140,7 @@ func (f *Family) unsubscribe(kind pubsub.Kind, word string) commands.Handler[Cli
 		mirrored := c.MirroredNames(kind, args[1:])
 		if m := c.Subscriptions().Mirror.Load(); m != nil && (len(mirrored) > 0 || len(args) == 1) {
 			m.Unsubscribe(kind, mirrored) // first, so that no message follows the confirmation
+			defer m.Unmute()
 		}
 		c.Subscriptions().Change(false, kind, word, args[1:], c.InExec(), func() {
 			if !c.Subscriptions().Subscribed() {

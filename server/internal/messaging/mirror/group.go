@@ -331,9 +331,9 @@ func (g *proxyGroup) wait(expired <-chan time.Time, done func() bool) {
 	}
 }
 
-// change sends a subscribe or unsubscribe call to all proxies. On return, either the group is lost, or every proxy that
-// is eligible as primary has applied the call.
-func (g *proxyGroup) change(call [][]byte) {
+// change sends subscribe or unsubscribe calls to all proxies. On return, either the group is lost, or every proxy that
+// is eligible as primary has applied them, and the earlier messages have arrived.
+func (g *proxyGroup) change(calls ...[][]byte) {
 	g.subscriber.mu.Lock()
 	defer g.subscriber.mu.Unlock()
 	g.changing = true
@@ -345,12 +345,12 @@ func (g *proxyGroup) change(call [][]byte) {
 	// subscription. If a standby subscribed first, the primary could skip a counted message and advance seen past it.
 	// The wait is bounded so that a frozen primary cannot stall the client.
 	if first := g.primary; first != nil {
-		first.change = g.ask(first, call)
+		first.change = g.ask(first, calls...)
 		g.wait(time.After(failoverDelay), func() bool { return first.hasChanged() || g.primary != first })
 	}
 	for _, p := range g.proxies {
 		if p.change == 0 {
-			p.change = g.ask(p, call)
+			p.change = g.ask(p, calls...)
 		}
 	}
 	ready := func(p *proxy) bool { return p.probation == nil && p.hasChanged() }

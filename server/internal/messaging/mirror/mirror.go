@@ -218,19 +218,23 @@ func (m *Mirror) Subscribe(kind pubsub.Kind, names [][]byte) {
 }
 
 // Unsubscribe cancels the named subscriptions, or all of the given kind if names is empty. On return, their last
-// messages have been delivered to the client.
+// messages have been delivered to the client. The caller cancels them on its own shard, and then calls Unmute.
 func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
 	m.extend()
+	// The client is owed the messages that were published before it asked.
+	m.changeAll()
+	m.drainLocked()
+	// The shards do not cancel at the same moment, so a publisher could reach the client through one after it has
+	// missed it on another.
+	m.merger.mute(kind, names)
 	call := newCall(unsubscribeWords[kind], names)
 	m.mu.Lock()
 	m.ending = call
 	m.mu.Unlock()
 	m.changeAll(call)
-	// The confirmation travels in the stream of the own shard, and would overtake what the others hold. The
-	// subscriptions still count until then, so that a gap before those messages disconnects the client.
-	m.drainLocked()
+	m.drainLocked() // held messages must not outlast the muting
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ending = nil
@@ -264,12 +268,12 @@ func (m *Mirror) drainLocked() {
 	}
 }
 
-func (m *Mirror) changeAll(call [][]byte) {
+func (m *Mirror) changeAll(calls ...[][]byte) {
 	var changing sync.WaitGroup
 	for _, g := range m.groups {
 		changing.Go(func() {
 			defer g.limitWait().Stop()
-			g.change(call)
+			g.change(calls...)
 		})
 	}
 	changing.Wait()

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/messaging/pubsub"
@@ -29,6 +30,7 @@ import (
 //   - A stream has passed a fence if it has received it and does not hold it. A subscriber that came too late for the
 //     fence learns that from the stream's position.
 //   - Held messages are delivered in order, or the client is disconnected.
+//   - A subscription ends at one point of the merged stream: see mute.
 
 // ownShard stands for the shard of the client's node, whose messages come through no proxy.
 const ownShard shard.ID = 0
@@ -45,8 +47,9 @@ type merger struct {
 
 	mu       sync.Mutex
 	streams  map[shard.ID]*stream
-	holding  int  // the number of held fences
-	watching bool // watch is running
+	holding  int                          // the number of held fences
+	watching bool                         // watch is running
+	isMuted  func(word, name []byte) bool // nil unless subscriptions are being cancelled
 }
 
 // stream is the state of one shard's messages.
@@ -84,11 +87,46 @@ func (m *merger) push(from shard.ID, encoded []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.holding == 0 || len(m.stream(from).held) == 0 {
-		m.client.Send(encoded)
+		m.send(encoded)
 	} else if held := m.stream(from).held; m.charge(len(encoded), 0) {
 		last := held[len(held)-1]
 		last.messages = append(last.messages, encoded...)
 	}
+}
+
+// send gives the client those of the messages that are not muted. mu is held.
+func (m *merger) send(messages []byte) {
+	if m.isMuted == nil {
+		m.client.Send(messages)
+		return
+	}
+	for n := resp.EncodedLen(messages); n > 0; n = resp.EncodedLen(messages) {
+		push, _ := resp.Parse(messages[:n]) // this node has encoded it
+		if !m.isMuted(push.Elems[0].Bytes, push.Elems[1].Bytes) {
+			m.client.Send(messages[:n])
+		}
+		messages = messages[n:]
+	}
+}
+
+// mute drops the messages of the named subscriptions, or of all of a kind, whichever stream brings or holds them.
+func (m *merger) mute(kind pubsub.Kind, names [][]byte) {
+	muted := map[string]bool{}
+	for _, name := range names {
+		muted[string(name)] = true
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.isMuted = func(word, name []byte) bool {
+		return string(word) == messageWords[kind] && (len(muted) == 0 || muted[string(name)])
+	}
+}
+
+// Unmute ends an Unsubscribe.
+func (m *Mirror) Unmute() {
+	m.merger.mu.Lock()
+	defer m.merger.mu.Unlock()
+	m.merger.isMuted = nil
 }
 
 // charge charges the client for something that is to be held, and reports whether it still needs that. mu is held.
@@ -143,7 +181,7 @@ func (m *merger) release() {
 				m.holding--
 				m.client.Undefer(len(h.messages), heldFenceBytes)
 				if len(h.messages) > 0 {
-					m.client.Send(h.messages)
+					m.send(h.messages)
 				}
 				close(h.passed)
 				again = true

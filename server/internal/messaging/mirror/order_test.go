@@ -68,3 +68,33 @@ func TestFences(t *testing.T) {
 		s.want("", true)
 	})
 }
+
+func TestUnsubscribeLeavesNoGap(t *testing.T) {
+	// Shard 2 has cancelled the subscription when a publisher sends 2 there, and then 3 on shard 1, which has not.
+	for name, cancelled := range map[string][][]byte{"by name": names("c"), "all": nil} {
+		play(t, name, gate.OrderedMessages, func(s *scene) {
+			s.primary.hear(1)
+			s.Unsubscribe(pubsub.Channels, cancelled)
+			s.primary.hear(2)
+			s.primary.hearFence(3, pubsub.Fence{})
+			s.Fence(fenceAt(1, 1).Stamp, fenceAt(2, 3))
+			s.hearHere("3")
+			s.want("1", false)
+			s.Unmute()
+			s.hearHere("4")
+			s.want("4", false)
+		})
+	}
+	play(t, "other subscriptions go on", gate.OrderedMessages, func(s *scene) {
+		s.Unsubscribe(pubsub.Channels, names("d"))
+		s.Fence(fenceAt(1, 1).Stamp, fenceAt(2, 2))
+		s.hearHere("2")
+		s.hearHere("3")
+		s.primary.hear(1)
+		s.primary.hearFence(2, pubsub.Fence{})
+		s.want("1 2 3", false)
+		s.Unsubscribe(pubsub.Patterns, nil)
+		s.hearHere("4")
+		s.want("4", false)
+	})
+}
