@@ -218,32 +218,29 @@ func (m *Mirror) Subscribe(kind pubsub.Kind, names [][]byte) {
 }
 
 // Unsubscribe cancels the named subscriptions, or all of the given kind if names is empty. On return, their last
-// messages have been delivered to the client. The caller cancels them on its own shard, and then calls Unmute.
+// messages have been delivered to the client. The caller cancels them on its own shard, and calls Drain and Unmute.
 func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
 	m.extend()
-	// The client is owed the messages that were published before it asked.
+	// The client is owed the messages that were published before it asked. Its subscriptions count until those have
+	// been sent, so that a gap before them disconnects it.
 	m.changeAll()
 	m.drainLocked()
-	// The shards do not cancel at the same moment, so a publisher could reach the client through one after it has
-	// missed it on another.
-	m.merger.mute(kind, names)
-	call := newCall(unsubscribeWords[kind], names)
+	// Shards do not cancel at the same moment, so a publisher could reach the client through one after it has missed
+	// it on another.
+	if len(m.groups) > 0 {
+		m.merger.mute(kind, names)
+	}
 	m.mu.Lock()
-	m.ending = call
-	m.mu.Unlock()
-	m.changeAll(call)
-	m.drainLocked() // held messages must not outlast the muting
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.ending = nil
 	if len(names) == 0 {
 		maps.DeleteFunc(m.subscribed, func(key pubsub.Key, _ bool) bool { return key.Kind() == kind })
 	}
 	for _, name := range names {
 		delete(m.subscribed, pubsub.KeyOf(kind, string(name)))
 	}
+	m.mu.Unlock()
+	m.changeAll(newCall(unsubscribeWords[kind], names))
 }
 
 // SyncHome waits until the client has been sent every message that the home shard has acknowledged.
@@ -395,8 +392,7 @@ func (g *proxyGroup) catchUp(majority int) error {
 		if !p.hasChanged() {
 			return errTooFew
 		}
-		// The witness knows nothing of the subscriptions that are ending, whose held messages have yet to be delivered.
-		if !p.complete || g.withheld || g.subscriber.ending != nil {
+		if !p.complete || g.withheld {
 			return errMissed
 		}
 	}
@@ -416,7 +412,6 @@ type subscriber struct {
 
 	mu         sync.Mutex // also guards the groups and their proxies
 	subscribed map[pubsub.Key]bool
-	ending     [][]byte // the call of an Unsubscribe in progress, or nil
 }
 
 // subscribeAll returns the calls for a new proxy. The caller must hold the lock.
@@ -429,9 +424,6 @@ func (s *subscriber) subscribeAll() (calls [][][]byte) {
 		for names := range slices.Chunk(all[kind], namesPerCall) {
 			calls = append(calls, newCall(subscribeWords[kind], names))
 		}
-	}
-	if s.ending != nil {
-		calls = append(calls, s.ending)
 	}
 	return calls
 }
