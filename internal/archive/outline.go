@@ -44,10 +44,13 @@ func (o Outline) Newest() time.Time {
 		time.Time.Compare)
 }
 
-// LacksShard reports whether the timeline is known to end with a shard map that has no such shard.
-func (o Outline) LacksShard(id uint32) bool {
-	isRosterInLog := o.Roster.Index <= o.End // otherwise the log may end before the removal
-	return isRosterInLog && o.Roster.Shards != nil && !slices.Contains(o.Roster.Shards, id)
+// HasRemoved reports whether the timeline of a home shard is known to end after the removal of a shard, whose archive
+// has the given timelines.
+func (o Outline) HasRemoved(id uint32, lines Outlines) bool {
+	r := o.Roster
+	isInLog := r.Index <= o.End // otherwise the log may end before the removal
+	hasJoinedLater := slices.ContainsFunc(lines, func(line Outline) bool { return line.Created.After(r.Written) })
+	return isInLog && !hasJoinedLater && r.Shards != nil && !slices.Contains(r.Shards, id)
 }
 
 // NeverServed reports whether the timeline's cluster added nothing to its parent's state. An automatically restored

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"redoubt/internal/archive/objectstore"
 )
@@ -20,6 +21,8 @@ type Roster struct {
 	// Shards are the numbers in the shard map, or nil if the writer did not record them. A removed shard keeps its
 	// archive, and after the loss of all nodes nothing else tells it from one that is missing.
 	Shards []uint32 `json:"shards,omitempty"`
+	// Written tells the shards that had left by then from those that came later.
+	Written time.Time `json:"written,omitzero"`
 }
 
 // ListsSame reports whether two rosters have the same members and shards.

@@ -611,6 +611,7 @@ func (o *opener) recordRoster(ctx context.Context, s raftnode.Status) error {
 	if o.roster != nil && roster.ListsSame(*o.roster) {
 		return nil
 	}
+	roster.Written = o.cfg.Group.TimeOfDay()
 	if err := o.writer.RecordRoster(ctx, roster); err != nil {
 		return err
 	}

@@ -341,7 +341,7 @@ func (s *surveyor) addSilentShards() {
 		sh := &shardScene{id: a.Shard, unseen: map[string]string{}}
 		switch {
 		case find(a.Shard) >= 0, a.CheckOwner(s.installation, "") != nil:
-		case hasMap, s.isRemovedInArchive(a.Shard):
+		case hasMap, s.isRemovedInArchive(a):
 			s.former = append(s.former, sh)
 		default:
 			s.shards = append(s.shards, sh)
@@ -349,9 +349,9 @@ func (s *surveyor) addSilentShards() {
 	}
 }
 
-// isRemovedInArchive reports whether every branch of the home shard's archive ends without a shard.
-func (s *scene) isRemovedInArchive(id uint32) bool {
-	mayHaveShard := func(head archive.Outline) bool { return !head.LacksShard(id) }
+// isRemovedInArchive reports whether every branch of the home shard's archive ends after a shard's removal.
+func (s *scene) isRemovedInArchive(other lineage.Archive) bool {
+	mayHaveShard := func(head archive.Outline) bool { return !head.HasRemoved(other.Shard, other.Lines) }
 	return slices.ContainsFunc(s.archives, func(a lineage.Archive) bool {
 		heads := a.Lines.Heads()
 		return a.Shard == uint32(shard.Home) && len(heads) > 0 && !slices.ContainsFunc(heads, mayHaveShard)
