@@ -40,8 +40,10 @@ func (r *Recoverer) restoreArchive(ctx context.Context, opts offline.Options) er
 // involvesOtherShards reports whether other shards are restored too, or have a history after the chosen time. Any other
 // archive is that of a removed shard, and ends with an outdated map.
 func (r *Recoverer) involvesOtherShards() bool {
+	// Every timeline counts, since a shard that has been restored first may not serve yet.
+	isLater := func(line archive.Outline) bool { return line.Newest().UnixMilli() > r.Choice.At }
 	outlastsChoice := func(a lineage.Archive) bool {
-		return a.Shard != r.Step.Shard && a.Lines.Newest().UnixMilli() > r.Choice.At
+		return a.Shard != r.Step.Shard && slices.ContainsFunc(a.Lines, isLater)
 	}
 	return len(r.Choice.Steps) > 1 || slices.ContainsFunc(r.archives, outlastsChoice)
 }

@@ -84,14 +84,15 @@ func Find(logs map[shard.ID]Log) (Result, error) {
 			}
 		}
 	}
+	if c.isShardingOff() {
+		return Result{}, ErrNoSharding
+	}
+	c.dropEarlierShards()
 	for changed := true; changed; {
 		var err error
 		if changed, err = c.rollForward(); err != nil {
 			return Result{}, err
 		}
-	}
-	if c.isShardingOff() {
-		return Result{}, ErrNoSharding
 	}
 	for lacking := c.lacking(); !lacking.Empty(); lacking = c.lacking() {
 		if err := c.rollBack(lacking); err != nil {
@@ -145,6 +146,19 @@ func (c *finder) records() (all []*shard.Record) {
 func (c *finder) isShardingOff() bool {
 	isInUse := func(r *shard.Record) bool { return r.Self == shard.Home || stored(r) != slots.Set{} }
 	return !slices.ContainsFunc(c.records(), isInUse)
+}
+
+// dropEarlierShards forgets the shards that left before sharding was turned off and on again. The new map began with
+// the first epoch and move, so theirs would seem newer.
+func (c *finder) dropEarlierShards() {
+	home := c.lines[shard.Home]
+	if home == nil || home.record() == nil {
+		return
+	}
+	cluster := home.record().Map.Cluster
+	maps.DeleteFunc(c.lines, func(_ shard.ID, t *timeline) bool {
+		return t.record() != nil && t.record().Map.Cluster != cluster
+	})
 }
 
 func (c *finder) newestMap() (m *shard.Map) {
@@ -201,9 +215,6 @@ func given(before, after *shard.Record) (set slots.Set) {
 // have changed, which happens when an archive begins after it.
 func (c *finder) rollForward() (changed bool, _ error) {
 	m := c.newestMap()
-	if m == nil {
-		return false, nil
-	}
 	var frontier uint64
 	for _, r := range c.records() {
 		frontier = max(frontier, ended(r))

@@ -1,10 +1,13 @@
 package restorepoint
 
 import (
+	"errors"
+	"maps"
 	"math/rand/v2"
 	"strings"
 	"testing"
 
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/internal/history"
 	"redoubt/internal/shard/repair"
@@ -135,5 +138,30 @@ func TestMissingArchive(t *testing.T) {
 	_, err := Find(map[shard.ID]Log{shard.Home: logOf(h, shard.Home, end, end, 10)})
 	if err == nil || !strings.Contains(err.Error(), "has slots, and its archive is missing") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// A removed shard keeps its archive, which ends with a later epoch and move than those of a new map.
+func TestShardRemovedBeforeShardingWasOff(t *testing.T) {
+	archiveOf := func(start uint64, states ...State) Log {
+		return Log{Start: start, Replay: func(uint64, func(*shard.Record) bool) ([]State, error) { return states, nil }}
+	}
+	all := slots.All.Set()
+	shards := []shard.Shard{{ID: shard.Home, Slots: all}}
+	removed := &shard.Record{Self: 2, Map: shard.Map{Cluster: 1, Epoch: 9, LastID: 2, Moves: 2}}
+	removed.Map.Shards = append(shards, shard.Shard{ID: 2, Draining: true})
+	enabled := &shard.Record{Self: shard.Home, Owned: all}
+	enabled.Map = shard.Map{Cluster: 3, Epoch: 1, LastID: shard.Home, Shards: shards}
+	findAt := func(index uint64) (Result, error) {
+		return Find(map[shard.ID]Log{
+			shard.Home: archiveOf(index, State{Index: 1}, State{Index: 5, Record: enabled}),
+			2:          archiveOf(1, State{Index: 1, Record: removed}),
+		})
+	}
+	if got, err := findAt(3); !errors.Is(err, ErrNoSharding) {
+		t.Errorf("while sharding is off: got %v, %v", got, err)
+	}
+	if got, err := findAt(7); err != nil || !maps.Equal(got.Last, map[shard.ID]uint64{shard.Home: 7}) {
+		t.Errorf("when it is on again: got %v, %v", got, err)
 	}
 }
