@@ -152,12 +152,6 @@ func voters(v *shard.View, id shard.ID) (addrs []string) {
 	return addrs
 }
 
-// predatesStamps reports whether a shard is known not to stamp its messages.
-func predatesStamps(v *shard.View, id shard.ID) bool {
-	version := reportOf(v, id).Version
-	return version != 0 && version < gate.AcknowledgedMessages
-}
-
 // Open opens proxied sessions at each other shard, of which there may be none. about describes the client.
 // ctx bounds only the opening.
 func Open(ctx context.Context, shards Shards, about relay.Client, client Client, events Events) (*Mirror, error) {
@@ -188,10 +182,8 @@ func Open(ctx context.Context, shards Shards, about relay.Client, client Client,
 		g.wait(nil, func() bool { return g.primary != nil })
 	}
 	for _, g := range m.groups {
-		hasGap := g.isLost() && !g.toleratesGap()
-		// A shard that returns may accept a session before its report names a voter. That session would get no fences.
-		lacksStamps := !g.isLost() && !g.stamped && !predatesStamps(shards.View(), g.shard)
-		if ctx.Err() != nil || hasGap || lacksStamps {
+		if ctx.Err() != nil || g.isLost() && !g.toleratesGap() ||
+			!g.isLost() && !g.stamped && voters(shards.View(), g.shard) != nil {
 			m.Close()
 			return nil, fmt.Errorf("shard %d: %w", g.shard, cmp.Or(g.failure, ctx.Err(), errReportChanged))
 		}

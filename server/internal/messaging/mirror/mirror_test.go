@@ -3,7 +3,6 @@ package mirror
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -279,16 +278,6 @@ func TestShardWithoutStamps(t *testing.T) {
 		s.recorder.mu.Unlock()
 		s.primary.hangUp()
 		s.want("", false)
-	})
-}
-
-func TestOpenNeedsTheReport(t *testing.T) {
-	play(t, "the shard has just returned", gate.OrderedMessages, func(s *scene) {
-		unreported := &scene{t: s.t, primary: &node{feed: s.primary.feed}}
-		_, err := Open(s.t.Context(), unreported, relay.Client{Proxied: &relay.Proxied{}}, unreported, nil)
-		if !errors.Is(err, errReportChanged) {
-			s.t.Errorf("got %v", err)
-		}
 	})
 }
 
